@@ -26,9 +26,9 @@ impl Controller {
             let found = find(image, request.broker, topic_id, index);
             results.push(found.map(|(topic, partition)| {
                 let settings @ (min_isr, _) = defaults.for_topic(image, topic);
-                // If the directory is offline, remove the replica from the ISR in the record that assigns the
-                // directory. Kafka writes two records. In the first, the offline replica still counts as in sync, so
-                // that record can complete a reassignment that drops all other replicas.
+                // If the directory is offline, one record both assigns the directory and removes the replica from the
+                // ISR. Kafka uses two records for that. In Kafka's first record the offline replica still counts as in
+                // sync, so that record can complete a reassignment, and leave the offline replica as the only one.
                 let mut change = if image.has_online_dir(request.broker, directory) {
                     PartitionChange::new(image, partition, min_isr)
                 } else {

@@ -85,8 +85,10 @@ impl Controller {
     }
 
     /// Tells an admin tool how many replicas [`Self::add_missing_replicas`] maintains for each internal topic, and
-    /// which brokers can take them. If the tool removed such replicas, the controller would add them back. A topic is
-    /// left out if the controller's choice would depend on more than the number of replicas.
+    /// which brokers can take them. If the tool removed such replicas, the controller would add them back.
+    ///
+    /// A topic is listed only if every active broker reports that it keeps committing while replicas are added.
+    /// Otherwise whether the controller adds replicas also depends on `min.insync.replicas`.
     pub(crate) fn describe_replica_healing(&self, image: &Image) -> Reply {
         let mut topics = Vec::new();
         for internal in InternalTopic::with_schemas() {

@@ -12,9 +12,9 @@ fn set(image: &Image, mark: Mark, numbers: Vec<(TopicPartition, Option<i64>)>) -
     mark.set(image, numbers).into_iter().map(|(topic, key, value)| topic_record(&topic, &key, value)).collect()
 }
 
-/// Stores the offsets to which mirrored partitions jump because the source cluster has deleted the earlier records.
-/// Also adds the offsets that each partition has missed to its count of skipped offsets. A repeated request changes
-/// nothing.
+/// Handles mirrored partitions whose next records the source cluster has already deleted. For each partition, stores
+/// the offset at which the mirror continues, and adds the number of missed offsets to the partition's total. Repeating
+/// the request changes nothing.
 pub(super) fn skip(image: &Image, mirror: &str, starts: &[(Leadership, i64)], ends: &[i64]) -> Vec<Record> {
     let mut raised = Vec::new();
     let mut counts = Vec::new();
@@ -48,8 +48,8 @@ pub(super) fn require_comparison(image: &Image, mirror: &str, by: &Leadership, b
 }
 
 /// Flags all partitions of a mirrored topic as possibly lacking tombstones, so that their replicas are compared with
-/// the source cluster. A new flag has the offset 0, which makes each replica compare everything that it has copied so
-/// far.
+/// the source cluster. A flag holds the offset that a replica's high watermark must reach before the comparison. New
+/// flags get the offset 0, so those replicas are compared at once.
 pub(super) fn require_comparison_of_all(image: &Image, topic: &Topic) -> Vec<Record> {
     let known = Mark::MayLackTombstones.all_of(image, &topic.name);
     let others = topic.partitions.keys().filter(|index| !known.contains_key(&index.0));

@@ -9,12 +9,12 @@ pub(super) enum Case {
     Proven,
     /// The log has every committed record that has reached a disk, and no replica is in sync or eligible.
     Synced,
-    /// The log has every committed record that has reached a disk. But an eligible replica is down, and may have
-    /// further records that were not synced.
+    /// The most complete log has every committed record that has reached a disk. But an eligible replica is down. It
+    /// may have further committed records, which the other replicas lost before they had synced them.
     EligibleIsDown,
-    /// The leader was deposed because a follower refused to truncate committed records, and the most complete log is no
-    /// worse than that leader's. Its replica is elected even without proof that it has all committed records, because a
-    /// follower's refusal must not leave the partition leaderless.
+    /// The controller has deposed the leader, because a follower refused to truncate committed records. Both replicas
+    /// have since reported their logs. The most complete log is then elected even without proof that it has all
+    /// committed records, because a follower's refusal must not leave the partition leaderless.
     Objection,
     /// A replica that is down or has lost its log may have had committed records that this log lacks.
     Unproven,
@@ -31,8 +31,8 @@ pub(super) enum When {
 }
 
 impl Case {
-    /// Returns the case that applies to the most complete log. `is_complete` is true if that log has every possibly
-    /// committed record that the reports reveal.
+    /// Returns the case that applies to the most complete of the logs that the replicas have reported. `is_complete` is
+    /// true if the other reported logs have no record that this log lacks and that may be committed.
     pub(super) fn of(evidence: &Evidence<'_>, is_complete: bool) -> Self {
         let has_eligible = !evidence.partition.isr.is_empty() || !evidence.partition.elr.is_empty();
         if is_complete && evidence.has_enough_intact() {

@@ -98,9 +98,9 @@ impl Controller {
         let Some((topic, partition)) = find(image, key) else { return false };
         let (_, allows_unclean) = self.effective_config.election_defaults(image).for_topic(image, topic);
         let has_missed_one = self.reports.memories.of(key).unclean_election > log.last_epoch();
-        // An unclean election normally means that the operator has accepted a loss of records. That is not so if the
-        // election took place because another follower refused to truncate. A replica that was down during that
-        // election may have more records, so the logs are compared again for it.
+        // After an unclean election, the operator has normally accepted the loss of records. But nobody has accepted a
+        // loss if the election took place because a follower refused to truncate. A replica that was down during such
+        // an election may have more records than the new leader, so it may make the controller compare the logs again.
         let follows_objection = !self.earlier_objectors(key, partition).is_empty();
         allows_unclean || (!follows_objection && (partition.recovering || has_missed_one))
     }

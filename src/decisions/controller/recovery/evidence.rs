@@ -71,8 +71,8 @@ impl<'a> Evidence<'a> {
         self.logs.iter().find(|(id, _)| *id == replica).map(|(_, log)| *log)
     }
 
-    /// Returns the replica with the most complete log, and a flag. The flag is true if that log contains every possibly
-    /// committed record of the other reported logs.
+    /// Returns the replica with the most complete log, and a flag. The flag is false if another reported log has a
+    /// record that this log lacks, and that may be committed.
     pub(super) fn most_complete(&self) -> Option<(NodeId, bool)> {
         let (best, covers_all) = LogSummary::most_complete(&self.logs, self.last_leader)?;
         if covers_all {
@@ -86,12 +86,12 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    /// Returns a replica whose log can stand in for the last leader's log, if that one is unavailable or empty. The
-    /// result decides which of two diverging logs is right.
+    /// If the last leader's log is unavailable or empty, returns a replica whose log can stand in for it. When two logs
+    /// diverge, the one that agrees with this stand-in is right.
     ///
-    /// A log that ends with a record of the last leader's epoch is a prefix of that leader's log. The leader had all
-    /// committed records, so records that diverge from this prefix were never committed. A log that ends in an earlier
-    /// epoch proves the same, if nothing could be committed after that epoch.
+    /// A log can stand in if it ends with a record of the last leader's epoch, because it is then a prefix of that
+    /// leader's log. The leader had all committed records, so records that diverge from this prefix were never
+    /// committed. A log that ends in an earlier epoch can stand in too, if nothing could be committed after that epoch.
     fn witness_of_last_leader(&self) -> Option<NodeId> {
         let last_leaders_log = self.last_leader.and_then(|id| self.log_of(id));
         if last_leaders_log.is_some_and(|log| !log.is_blank()) {

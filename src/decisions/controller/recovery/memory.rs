@@ -75,8 +75,9 @@ impl Memories {
     }
 
     /// Call this before each event. The first call notes, for every partition, the replicas that are neither in sync
-    /// nor eligible. A controller that has just become active must assume that `min.insync.replicas` or the replica
-    /// lists have changed while those replicas were out of sync.
+    /// nor eligible. A controller that has just become active does not know the partitions' past. So it must assume
+    /// that these replicas have missed records that were committed under a lower `min.insync.replicas`, or by other
+    /// replicas.
     pub(crate) fn note_first_metadata(&mut self, image: &Image) {
         if !std::mem::replace(&mut self.has_seen_metadata, true) {
             image.topics().for_each(|topic| self.note_new_rules_of_topic(topic));
@@ -97,8 +98,8 @@ impl Memories {
         }
     }
 
-    /// Notes the replicas that are neither in sync nor eligible, for a partition whose replicas or minimum ISR may be
-    /// about to change.
+    /// Call this when a partition's replica list or `min.insync.replicas` may be about to change. Notes the replicas
+    /// that are neither in sync nor eligible, because they may lack records that were committed before the change.
     pub(crate) fn note_new_rules(&mut self, key: Key, partition: &Partition) {
         for id in &partition.replicas {
             if !partition.isr.contains(id) && !partition.elr.contains(id) && !self.of(key).absentees.contains(id) {
