@@ -54,9 +54,9 @@ impl Retention {
     }
 }
 
-/// Returns the offset to which retention raises the log start offset. If an earlier leader has deleted remote segments
-/// without this replica noticing, the result is past those too. `only_local_size` is the size of the segments that have
-/// not been uploaded.
+/// Returns the offset to which retention raises the log start offset. An earlier leader may have deleted remote
+/// segments that this replica still counts as part of its log, so the result also lies past such segments.
+/// `only_local_size` is the size of the segments that have not been uploaded.
 pub fn retained_start(
     segments: &RemoteSegments,
     log: &LeaderLog,

@@ -10,8 +10,8 @@ use crate::segment::SegmentMetadata;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Finished {
     starts: BTreeSet<(Offset, Uuid)>,
-    /// The same entries as `starts`, grouped by segment length ([`length_class`]). This keeps the search for an offset
-    /// narrow: in the group of segments with up to 1,024 offsets, it looks only at those that start in the last 1,024.
+    /// The same entries as `starts`, grouped by segment length ([`length_class`]), which keeps searches short. For
+    /// example, a segment with at most 1,024 offsets can contain offset 5,000 only if it starts after offset 3,976.
     classes: BTreeMap<u64, BTreeSet<(Offset, Uuid)>>,
 }
 

@@ -71,9 +71,9 @@ pub struct SegmentMetadata {
     pub event_timestamp: Timestamp,
     /// Its leader epochs in rising order, each with its first offset in this segment.
     pub leader_epochs: Vec<(LeaderEpoch, Offset)>,
-    /// The leader epoch of the last committed record on the uploading broker, if that epoch is later than the segment's
-    /// own epochs. The epoch's records follow the segment, so the whole segment belongs to any log that has this epoch.
-    /// Apache Kafka does not write this field.
+    /// The leader epoch of the uploading broker's last committed record, if it is later than all epochs of this
+    /// segment. The records of that epoch were written after this segment's, so a log that has the epoch also shares
+    /// all records of this segment. Apache Kafka does not write this field.
     pub later_epoch: Option<LeaderEpoch>,
     /// The size of its `.log` file in bytes, before any compression by the store.
     pub size: u64,

@@ -172,9 +172,9 @@ impl RemoteSegments {
     /// every record from `local_start` to that offset. If the store lacks the record at `local_start`, the result is
     /// the last uploaded offset below `local_start`. `local_start` must not be below the log start offset.
     ///
-    /// A remote segment counts only if its last record belongs to the log. The reason is that a new follower can start
-    /// only at the end of such a segment, and must fetch all later records from the leader's disk. Any replica may
-    /// become the leader, so each must keep those later records.
+    /// A remote segment counts only if its last record belongs to the log. A new follower starts its log at the end of
+    /// a remote segment, so it cannot use a segment that ends in diverged records. It would have to fetch that
+    /// segment's offsets from the leader's disk. Any replica may become the leader, so each must keep those offsets.
     pub fn highest_offset(&self, lineage: &Lineage, local_start: Offset) -> Option<Offset> {
         let first_missing = self.whole_end(lineage, local_start, |segment| self.absent_at(segment).is_none());
         if first_missing > local_start || self.find(lineage, local_start.plus(-1)).is_some() {
