@@ -44,8 +44,8 @@ impl ProducerBudget {
 
     /// Limits the number of producers in a state during a replay. Call this after each batch.
     ///
-    /// The limit is twice the number of producers that the whole broker should keep, because a running log may exceed
-    /// that number a little. A producer is dropped only once the state has that many newer producers.
+    /// The state keeps its most recent producers. It may keep twice as many as the whole broker should, because a
+    /// running log may exceed the broker's number a little.
     pub(crate) fn bound(&self, replayed: &mut Producers) {
         replayed.keep_latest(self.of_broker.load(Relaxed).saturating_mul(2));
     }

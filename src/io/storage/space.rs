@@ -165,9 +165,9 @@ impl Volume {
             return true;
         }
         let status = self.status.load();
-        // The fastest-growing topics are refused first. But if more bytes were written since the last measurement than
-        // lie between two levels, any topic may have become the fastest. So treat every topic as the fastest until the
-        // next measurement.
+        // The fastest-growing topics are refused first, but which topics those are is known only from the last
+        // measurement. If more bytes were written since then than lie between two thresholds of free space, that result
+        // is outdated. So treat every topic as the fastest until the next measurement.
         let is_flood = writer == Writer::Client && self.written_after(&status) > status.thresholds.step;
         let is_fastest = is_flood || status.shortage.fastest.contains(topic);
         self.level().admits(writer, TopicKind::of(topic, is_fastest))

@@ -43,9 +43,9 @@ struct Known {
     /// From this offset on, the indexes and leader epochs may lag behind the batches after a crash.
     flushed: Offset,
     was_compacted: bool,
-    /// True if the first segment should begin no later than the first leader epoch, so that a later beginning means
-    /// lost segments. That holds after a clean shutdown, for a log that has a checkpointed recovery point but no
-    /// checkpointed start offset. Such a log is not tiered, and starts at 0.
+    /// True if a first segment that begins after the first leader epoch proves that segments were lost. That holds
+    /// after a clean shutdown, for a log that has a checkpointed recovery point but no checkpointed start offset. Such
+    /// a log is not tiered, and starts at 0.
     starts_with_epochs: bool,
 }
 

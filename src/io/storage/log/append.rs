@@ -89,9 +89,9 @@ impl Log {
                 }
                 Err(error) => return Err(error.into()),
             };
-            // An unknown producer that does not start at sequence number 0 is refused once, in case an earlier batch of
-            // that producer is still to come. Skip this check in leader epoch 0: there was no earlier leader, so no
-            // other broker can have lost the producer's earlier batches.
+            // If an unknown producer does not start at sequence number 0, refuse its batch once, because an earlier
+            // batch may still be on its way. Skip this check in leader epoch 0, when there is no former leader that
+            // could have received the earlier batches and lost them.
             if validated.origin == AppendOrigin::Client && epoch.0 > 0 {
                 let admitted = producers.admit(info, epoch, now);
                 self.producers.recount(&producers);

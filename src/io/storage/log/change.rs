@@ -149,9 +149,9 @@ impl Log {
         if count == 0 {
             return Ok(());
         }
-        // Before deleting, sync the directory and the producer snapshot of the first remaining segment. If that segment
-        // is empty, only its file name tells where the log ends. If a power cut lost the file, offsets would begin at 0
-        // again. And the snapshot will be the only record of the producers that wrote to the deleted segments.
+        // Before deleting, sync the producer snapshot of the first remaining segment. It will be the only record of the
+        // producers that wrote to the deleted segments. Sync the directory too: if the remaining segment is empty, only
+        // its file name tells where the log ends. If a power cut lost that file, offsets would begin at 0 again.
         if below >= self.recovery_point() && self.has_unflushed_segments() {
             snapshots::sync(&self.partition_dir, self.view.segments()[count].base)?;
             self.partition_dir.open("", host::fs::sync_dir)?;
@@ -196,7 +196,8 @@ impl Log {
     }
 
     /// Stores the log start offset in the head file, if the log has no other replica and that file does not exist yet.
-    /// A startup can then tell that the first segments were lost and not deleted, even after a crash.
+    /// If the first segments are later missing, a startup can then tell a loss from a deliberate deletion, even after a
+    /// crash.
     pub(super) fn store_first_head(&self) {
         if self.config.load().is_replicated {
             return;

@@ -303,9 +303,9 @@ impl Repair<'_> {
         let at = self.log.view.segments().partition_point(|segment| segment.base < offset);
         self.log.view.splice(at..at, std::slice::from_ref(&empty));
         if at == 0 {
-            // Forget the highest remote offset, which would let retention delete all local segments below it. It was
-            // computed starting from the old first segment. A repair will put records below that segment, and remote
-            // storage lacks those records.
+            // A repair will put records below the old first segment, and remote storage lacks those records. So forget
+            // the highest remote offset. Retention takes all local segments below that offset to be uploaded, and could
+            // delete the repaired records.
             *self.log.highest_remote.lock() = None;
         }
         if neighbour.missing_from() == Some(offset) {

@@ -55,8 +55,8 @@ impl Durability {
         self.unsynced_rolls.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// The number of times that the log has rolled without a later flush syncing the rolled segment. While it is above
-    /// 0, a segment other than the active one has unsynced files.
+    /// The number of rolls whose sealed segment has not been synced yet. While it is above 0, a segment other than the
+    /// active one has unsynced files.
     pub(super) fn unsynced_rolls(&self) -> u64 {
         self.unsynced_rolls.load(Ordering::Acquire)
     }
@@ -95,8 +95,8 @@ impl Durability {
     /// recovery would not check them after a power cut.
     pub(super) fn lower_checkpoints(&self, end: Offset, base: Offset) -> io::Result<()> {
         // Truncating a segment does not fsync its indexes, so recovery must rebuild them after a crash. Recovery starts
-        // in the segment that contains the recovery point. So keep that point inside the truncated segment, just below
-        // `end`. If the log rolls at `end`, that offset belongs to the next segment.
+        // in the segment that contains the recovery point. So keep that point inside the truncated segment, at
+        // `end - 1`. `end` itself would not do: if the log rolls there, `end` belongs to the next segment.
         self.limit_checkpoints(Limit { recovery_point: end.plus(-1).max(base.min(end)), end });
         self.apply_checkpoint_limits()
     }

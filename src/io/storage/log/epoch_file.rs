@@ -56,8 +56,8 @@ impl LeaderEpochs {
     /// Notes in memory that `epoch` starts at `start`.
     pub(super) fn add(&self, epoch: LeaderEpoch, start: Offset) {
         let mut epochs = self.write();
-        // Writing the file may be delayed only if the new epoch comes after earlier ones. The first entry must be
-        // written before the next append, because a startup also uses it to find where the log starts.
+        // Writing the file may be delayed if the new epoch is simply added after the existing ones. The file's first
+        // entry must be written before the next append, because a startup uses that entry to find where the log starts.
         let follows = epochs.earliest().is_some_and(|(_, first)| first < start) && epochs.latest_epoch() < Some(epoch);
         if epochs.assign(epoch, start) {
             let mut file = self.file.lock();

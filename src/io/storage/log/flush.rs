@@ -152,10 +152,10 @@ impl Log {
         Ok(())
     }
 
-    /// Notes that this replica has been in sync. Until then, a high watermark of 0 is left out of the checkpoint.
+    /// Notes that this replica has been in sync. Only from then on is a high watermark of 0 written to the checkpoint.
     ///
-    /// So if the next startup finds an empty log with a checkpointed high watermark, the partition really was empty. An
-    /// empty log without one may have been created in place of a lost log.
+    /// That lets the next startup tell two kinds of empty log apart. If the log has a checkpointed high watermark, the
+    /// partition really was empty. If it has none, the log may have been created in place of a lost log.
     pub(crate) fn note_has_been_in_sync(&self) {
         if !self.damage.has_been_in_sync.swap(true, Ordering::AcqRel) {
             self.disk().has_new_high_watermarks.set();

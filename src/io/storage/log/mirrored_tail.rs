@@ -12,8 +12,8 @@ use super::{AppendError, Log, ReadError, StorageError};
 
 impl Log {
     /// Records whether the uncommitted batches may have been copied by a mirror: see [`Repair::has_mirrored_tail`]. The
-    /// flag is stored on disk, because a replica that was stopped must still know this if the mirror has ended
-    /// meanwhile.
+    /// flag is stored on disk. The mirror may end while this replica is down, and the replica must still know after its
+    /// restart where those batches came from.
     ///
     /// # Errors
     /// The disk failed.

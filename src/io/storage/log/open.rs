@@ -181,8 +181,9 @@ impl Log {
         let load =
             || Opening { options: &options, dir: &partition_dir, now, log: LoadedLog::default() }.load(head.clone());
         let loaded = match load() {
-            // The first attempt has hit a read error. Segments above the checkpointed offsets are searched for bad
-            // sectors only once such an error is known, so a second attempt may succeed.
+            // The first attempt has hit a read error, so try once more. The second attempt may succeed because it
+            // checks more: after a read error, the segments above the checkpointed offsets are searched for bad sectors
+            // too.
             Err(OpenError::Corrupt(_)) if partition_dir.had_read_error.load(Ordering::SeqCst) => load()?,
             loaded => loaded?,
         };

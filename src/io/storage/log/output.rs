@@ -92,9 +92,9 @@ impl Output {
         let len = self.waiting.len() as u64;
         let volume = &self.partition_dir.disk.volume;
         if let Some(loan) = &mut self.loan {
-            // Producers keep filling the disk while a compaction runs. If they need the space that its output takes,
-            // the compaction must be abandoned. A request for 0 bytes always succeeds, so ask for at least one byte
-            // even if there is nothing to write.
+            // Producers keep filling the disk while a compaction runs. If they need the space that the compaction has
+            // used so far, it must be abandoned. So check for room even if there is nothing to write. Ask for one byte
+            // then, because a request for 0 bytes always succeeds.
             let asked = if self.written > 0 { len.max(1) } else { len };
             volume.check_room(self.work, self.written, asked)?;
             loan.grow(len);

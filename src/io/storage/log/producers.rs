@@ -10,8 +10,8 @@ use replication::producers::{ActiveProducer, ProducerError, Producers};
 use super::{Log, Writer};
 use crate::producer_budget::ProducerBudget;
 
-/// The producer state of a log. Changes to it hold the writer lock. The exception is the update after the high
-/// watermark advances, because that must not wait for a write.
+/// The producer state of a log. It is changed under the log's writer lock. Only the update after an advance of the high
+/// watermark goes without that lock, because it must not wait for a write.
 #[derive(Debug)]
 pub(super) struct ProducerState {
     state: Mutex<Producers>,

@@ -33,8 +33,8 @@ pub struct Slice {
     pub from: Offset,
     /// The offset for the next read. All records of the slice are below it.
     pub next_offset: Offset,
-    /// True if all these batches are known to be *ordinary*: each has records, and none is a control batch outside a
-    /// transaction. The other batches are *unusual*.
+    /// True if all these batches are known to be *ordinary*: none is empty, and none is a control batch outside a
+    /// transaction. Such batches never have to be hidden from a consumer.
     pub is_known_ordinary: bool,
 }
 

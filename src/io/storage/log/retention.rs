@@ -57,9 +57,9 @@ impl Log {
 
     /// Requests an early run of retention, because a follower is low on disk space. Does not wait for the disk.
     ///
-    /// A follower may delete only the records below its leader's log start offset. So if only a part of the first
-    /// segment has expired, this run moves the start offset into that segment. The follower's segments are smaller, so
-    /// it can then delete whole segments.
+    /// A follower may delete only the records below its leader's log start offset. So if only a part of the leader's
+    /// first segment has expired, this run moves the start offset into that segment. A follower that is low on space
+    /// rolls smaller segments, so some of them may then lie wholly below the start offset.
     pub fn ask_for_retention(&self) {
         self.is_retention_urgent.store(true, Ordering::Release);
         self.disk.has_urgent_retention.set();
@@ -179,9 +179,9 @@ impl Log {
         self.roll_if_all_expired(&mut writer, expired, now)
     }
 
-    /// Returns the offset below which the last retention check wants to delete local segments, once for each check. The
-    /// caller asks the remote store whether it still has those records, and then calls [`Log::delete_locally_expired`].
-    /// Does not block.
+    /// Takes the result of the last retention check: the offset below which local segments have expired. Each result is
+    /// returned only once. The caller asks the remote store whether it still has those records, and then calls
+    /// [`Log::delete_locally_expired`]. Does not block.
     pub fn take_local_expiry(&self) -> Option<Offset> {
         self.local_expiry.lock().take()
     }

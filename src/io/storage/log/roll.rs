@@ -90,8 +90,8 @@ impl Log {
         let lacks_space = size > volume.max_segment_bytes() || (volume.is_low_on_space() && self.is_active_trimmed());
         if size + bytes > config.segment_bytes || is_old || is_index_full || offset_overflows || lacks_space {
             // Start the new segment at the log end offset even if `first` is higher, because recovery would mistake a
-            // gap between segments for lost records. The exception: start at `first` if `last` would still be too far
-            // from the new base offset.
+            // gap between segments for lost records. Start it at `first` only if `last` would otherwise be too far from
+            // the base offset to fit in the indexes.
             let next = self.end_offset();
             let still_overflows = last.0 - next.0 > i64::from(i32::MAX);
             self.roll_at(writer, if still_overflows { first } else { next }, now)?;

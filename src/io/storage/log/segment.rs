@@ -41,8 +41,8 @@ pub(super) struct Segment {
     has_txns: AtomicBool,
     /// Counts the changes to the files.
     changes: AtomicU64,
-    /// The value of `changes` at the start of the last completed sync of all files. The active segment stays dirty
-    /// after a flush, which syncs its records but not its indexes.
+    /// The value that the counter `changes` had when the last completed sync of all the segment's files began. A flush
+    /// of the active segment does not update this value, because it syncs the records but not the indexes.
     synced_changes: AtomicU64,
     pub(super) created: Timestamp,
     /// The largest timestamp of the first batch, read on first use; `UNKNOWN` until then.

@@ -63,9 +63,9 @@ fn end_of(entry: &DirEntryInfo, base: Offset) -> io::Result<Offset> {
         match headers.next() {
             Ok(Some(header)) => end = header.last_offset.plus(1),
             Ok(None) => return Ok(end),
-            // Fail instead of returning the end of the readable batches. The caller deletes the old segments only up to
-            // the returned offset. The unreadable batches may turn out to be intact, and would then overlap the old
-            // segments that remain.
+            // Fail instead of returning the end of the readable batches. The caller deletes the old segments up to the
+            // returned offset, and puts this file in their place. If the read error is temporary, this file's later
+            // batches would then overlap the old segments that remain.
             Err(error) if host::fs::is_unreadable(&error) => return Err(error),
             // Batches after the corrupt one cannot be read, so return the end of the last readable batch.
             Err(error) if is_corruption(&error) => return Ok(end),

@@ -77,9 +77,9 @@ impl LogManager {
         None
     }
 
-    /// Chooses among a partition's logs if no choice was safe at startup. If another broker leads the partition by now,
-    /// keeps the preferred log, which is normally the one in the assigned directory. Does nothing for a partition that
-    /// needs no such choice.
+    /// Chooses which of a partition's logs to keep, if no choice was safe at startup. A choice is safe once another
+    /// broker leads the partition. The log that is kept is normally the one in the assigned directory. Does nothing for
+    /// a partition that needs no such choice.
     pub(super) fn decide_among_copies(&self, change: &Change<'_>, spec: &LogSpec) -> Result<(), CreateError> {
         let at = &spec.at;
         let copies = self.unopened.lock().get(at).map(|it| it.undecided.clone()).unwrap_or_default();
@@ -198,10 +198,10 @@ fn covers(log: &Log, other: &Log) -> bool {
     if log.repair().has_damage() {
         return false;
     }
-    // If a leader's disk died, the log on that disk may end with records that were never committed, and the next leader
-    // has written other records at those offsets. If `other` ends with such records, they may be dropped. But the two
-    // logs must have their first records in common. Otherwise `log` may have been started from scratch, without any of
-    // the records in `other`.
+    // It is acceptable that `log` lacks the last records of `other`, if they were never committed and a later leader
+    // has written different records at those offsets. That can happen when a leader's disk dies. But the two logs must
+    // have their first records in common. Otherwise `log` may have been started from scratch, without any of the
+    // records in `other`.
     let fork = ours.keeps_of(&theirs);
     let is_tail_replaced = fork > Offset(0)
         && fork >= theirs.high_watermark

@@ -62,8 +62,8 @@ pub(super) struct Line {
 type Listed = BTreeMap<PathBuf, Line>;
 
 impl LogManager {
-    /// Notes that a log has all committed records, and that at least `min_isr` replicas will get each further committed
-    /// record.
+    /// Notes that this replica is in sync, so its log has all committed records. `min_isr` is the number of replicas
+    /// that must have a new record before it is committed.
     pub fn note_in_sync(&self, at: &TopicPartition, min_isr: usize) {
         if self.intact_min_isr(at) == Some(min_isr) {
             return;
@@ -203,7 +203,8 @@ impl LogManager {
     }
 }
 
-/// Returns the times of a log's `.aside` files, or `None` if the log has lost its newest records or is damaged.
+/// Returns the times at which a log's `.aside` files were created. These files hold the bytes that a repair or a
+/// truncation has removed. Returns `None` if the log has lost its newest records or is damaged.
 fn set_aside_if_whole(log: &Log) -> Option<Vec<Timestamp>> {
     // List the `.aside` files before checking that the log has all its records. In the other order, the log could lose
     // records between the two steps, and the new `.aside` file would be listed as harmless.

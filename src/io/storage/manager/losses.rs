@@ -14,7 +14,8 @@ pub(super) struct Losses {
     topic_ids: BTreeMap<TopicName, TopicId>,
     /// The offsets that vanished logs had reached, until they are created again.
     pub(super) vanished: BTreeMap<(TopicId, PartitionIndex), Offset>,
-    /// For each log that has lost its newest records, the offsets that it had synced but did not know to be committed.
+    /// For each log that has lost its newest records, the lost offsets that had been synced, but were not known to be
+    /// committed.
     uncommitted: BTreeMap<TopicPartition, Range<Offset>>,
 }
 
@@ -30,9 +31,9 @@ impl LogManager {
         self.losses.lock().vanished.keys().copied().collect()
     }
 
-    /// Returns the offset below which a log's lost records count as committed. The log has lost its newest records, up
-    /// to `lost_end`. Lost records that were synced, but lay above the stored high watermark, do not count as
-    /// committed.
+    /// For a log that has lost its newest records, up to `lost_end`, returns the offset at which the committed ones
+    /// among them end. That is `lost_end`, unless the last lost records were synced but lay above the stored high
+    /// watermark.
     pub fn committed_below(&self, at: &TopicPartition, lost_end: Offset) -> Offset {
         match self.losses.lock().uncommitted.get(at) {
             Some(uncommitted) if uncommitted.end == lost_end => uncommitted.start,

@@ -149,8 +149,8 @@ impl LogManager {
         !self.missing.lock().files.is_empty()
     }
 
-    /// Removes the files that list the log directories which the operator has declared lost by formatting a new one.
-    /// Does nothing while a replica is still `assigned` to such a directory and the directory is absent.
+    /// Forgets which log directories the operator has declared lost by formatting a new one, and removes the files that
+    /// list them. Does nothing while a replica is still `assigned` to a lost directory that is absent.
     ///
     /// If the files stayed, a disk that returns and is later unmounted again would still count as lost.
     pub fn forget_given_up(&self, assigned: &BTreeSet<DirectoryId>) {

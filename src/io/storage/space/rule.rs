@@ -104,15 +104,15 @@ pub(super) fn default_min_free(capacity: u64) -> u64 {
 /// The space that a log needs besides its records: its folder, and a few small files at each start and stop.
 pub(crate) const BYTES_PER_LOG: u64 = 16 << 10;
 
-/// The minimum size of a segment that is rolled in order to free space. For a smaller one, the new segment's files
-/// would take too much of the space that is freed.
+/// A segment is rolled to free space only if it has at least this size. Rolling a smaller one gains too little, because
+/// the new segment's files take space too.
 pub(crate) const MIN_ROLLED_BYTES: u64 = 4 * BYTES_PER_LOG;
 
-/// Returns the size from which active segments should be rolled, so that their space can be freed. Returns `None` while
-/// they together hold at most a quarter of the `space` that the logs have.
+/// Returns the minimum size at which an active segment should be rolled, so that its space can be freed. `space` is the
+/// disk space that the logs have. Returns `None` if the active segments together take at most a quarter of that.
 ///
-/// The result is half the mean size of the active segments, so the rolled segments hold at least half of their bytes.
-/// It is never below `MIN_ROLLED_BYTES`.
+/// The result is half the mean size of the active segments, so the segments that get rolled hold at least half of
+/// `active_bytes`. The result is never below `MIN_ROLLED_BYTES`.
 pub(super) fn roll_from_bytes(space: u64, logs: u64, active_bytes: u64) -> Option<u64> {
     let mean = active_bytes.checked_div(logs)?;
     (active_bytes > space / 4).then_some((mean / 2).max(MIN_ROLLED_BYTES))

@@ -203,9 +203,9 @@ impl Volume {
         watch.reserve_target = self.reserve_target(watch, capacity, reserve_bytes, spare);
         thresholds.reserve = signed(watch.reserve_target);
 
-        // A write has failed for lack of space. If the file system now reports a little free space, believe it, because
-        // the reserve file has just been shrunk. If it reports a lot, a quota must have caused the failure, so that
-        // space cannot be used.
+        // If a write has failed for lack of space, the reported free space may be wrong. A small amount is plausible,
+        // because the reserve file has just been shrunk to make room. A large amount means that a quota caused the
+        // failure, so count no space as free.
         let believed = if watch.may_overstate_free && free > SLACK_BYTES + PROBE_BYTES { 0 } else { free };
         let mut balance = signed(believed) + signed(reserve_bytes) - thresholds.reserve;
         let before = self.status();
@@ -285,10 +285,10 @@ impl Volume {
     }
 }
 
-/// Returns a lower and an upper bound for the free bytes, counting the blocks that are allocated `ahead` as free.
+/// Returns a lower and an upper bound for the free bytes. Preallocated blocks count as free; `ahead` adds them up.
 ///
-/// XFS allocates such blocks beyond the end of a growing file, and may take them back while they are being counted.
-/// Those blocks are then neither in the count nor in `free_before`, so the free space is measured again afterwards.
+/// XFS preallocates blocks beyond the end of a growing file, and may release them while `ahead` runs. Such blocks are
+/// missing from both `free_before` and the result of `ahead`, so the free space is measured again afterwards.
 pub(super) fn with_allocated_ahead(
     free_before: u64,
     ahead: impl FnOnce() -> u64,

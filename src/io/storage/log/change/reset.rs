@@ -42,7 +42,7 @@ pub(super) fn apply(log: &Log, writer: &mut Writer, beginning: &Beginning, now: 
     log.write_head(&head, Some(beginning)).map_err(|error| log.fail(error))?;
 
     // Until the old segments are gone, do not checkpoint the new high watermark. If those segments survived a crash,
-    // their uncommitted records would lie below it, and would look committed.
+    // their uncommitted records would lie below that high watermark, and would look committed.
     let old_end = log.end_offset().min(base);
     let (old_last, _) = log.view.segment_with(old_end);
     log.durability.cap_high_watermark(Some(log.high_watermark().min(base)));

@@ -25,8 +25,9 @@ pub(super) fn apply(log: &Log, writer: &mut Writer, offset: Offset, now: Timesta
     let first_base = log.first_segment_base();
     prepare(log, writer, offset.max(first_base), now)?;
     if offset < first_base {
-        // No local record remains, so the log starts over. A tiered log must not start above its old start offset,
-        // because that would give up its remote segments. The leader still has the records from there up to `offset`.
+        // No local record remains, so the log is emptied and starts over. A tiered log must not start above its old
+        // start offset, because that would give up its remote segments. It can get the records between that start and
+        // `offset` from the leader again.
         let start = if log.is_tiered() { offset.min(log.start_offset()) } else { offset };
         return start_over(log, writer, log.producers_below(start), now);
     }
@@ -105,8 +106,9 @@ fn producers_at(
     end: Offset,
     now: Timestamp,
 ) -> io::Result<Producers> {
-    // Include the part of the first segment that lies below the log start offset. A transaction that began there may
-    // still be open, and a crash can undo the advance of the start offset and so bring its records back.
+    // Begin the replay at the first segment's base offset, even if the log start offset is higher. A transaction that
+    // began between those two offsets may still be open. Also, a crash can undo the raising of the log start offset,
+    // which brings the records in between back.
     let start = log.first_segment_base().min(log.start_offset());
     let expiration_ms = log.config.load().producer_expiration_ms;
     writer.snapshots.remove(&log.partition_dir, |offset| offset < start)?;
@@ -116,9 +118,9 @@ fn producers_at(
     if let Some(saved) = writer.savepoints.newest_in(usable, now, expiration_ms) {
         producers = saved;
     }
-    // If `producers` lacks batches that are only in remote storage, mark the producer state as invalid. Mark it from
-    // one offset below the first segment. This truncation may write a snapshot at that segment's base offset, and that
-    // snapshot must count as invalid too.
+    // If `producers` lacks batches that are only in remote storage, mark the producer state as invalid. Snapshots above
+    // the marked offset are discarded later. So mark the offset just below the first segment, because this truncation
+    // may write an incomplete snapshot at that segment's base offset.
     log.repair().invalidate_producers(log.repair().first_base_if_lacks_tier(&producers).map(|base| base.plus(-1)))?;
     log.repair().invalidate_producers(advance(&mut producers, segments, end, |_| Ok(()))?)?;
     end_compacted_transactions(&mut producers, segments, log.damage.cleaned_below(log.compaction().checkpoint()))?;

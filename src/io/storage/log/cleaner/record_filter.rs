@@ -80,9 +80,9 @@ impl RecordFilter<'_> {
         // A marker is obsolete once its transaction has no records left. Keep it until its delete horizon, like a
         // tombstone, because a consumer that has already read some of those records still needs the marker.
         let is_past_horizon = !self.is_partial && batch.delete_horizon().is_some_and(|horizon| horizon <= self.now);
-        // The other replicas need the marker until they too have removed the transaction's records. Any record up to
-        // `first_dirty` may have superseded those records here, so the other replicas must have compacted at least that
-        // far.
+        // The other replicas need the marker until they too have removed the transaction's records. This replica may
+        // have removed those records because of newer ones anywhere below `first_dirty`. So the other replicas must
+        // have compacted at least up to `first_dirty`.
         let is_obsolete_elsewhere =
             batch.next_offset().max(self.first_dirty) <= self.compacted_elsewhere && self.is_removed_elsewhere(batch);
         Ok(BatchRetention {

@@ -97,8 +97,8 @@ pub(super) fn rebuild(
 }
 
 /// Returns true for a transactional data batch without a sequence number. Ottla 0.4.0 and earlier wrote transactional
-/// offset commits like that. Such a batch is rewritten with sequence number 0, because Kafka's cleaner gives up on a
-/// log when it has to remove some of the batch's records.
+/// offset commits like that. If Kafka's cleaner has to remove some records from such a batch, it gives up on the whole
+/// log. So Ottla's cleaner rewrites the batch with sequence number 0.
 fn lacks_sequence(batch: &Batch<'_>) -> bool {
     batch.is_transactional() && !batch.is_control() && batch.base_sequence() == Sequence::NONE
 }
@@ -118,8 +118,8 @@ fn nothing(batch: &Batch<'_>, retention: BatchRetention) -> Result<Kept, BatchEr
 }
 
 /// Returns an empty batch with only the offsets, the leader epoch and the timestamp of `batch`. The producer id is left
-/// out. With it, the batch could open a transaction on each replica that copies it. And since this batch stays in the
-/// log, the transaction's marker could never be removed.
+/// out, because with a producer id the batch could open a transaction on each replica that copies it. That
+/// transaction's marker could then never be removed, since this batch stays in the log.
 fn header_without_producer(batch: &Batch<'_>) -> Result<[u8; HEADER_LENGTH], BatchError> {
     let mut builder = BatchBuilder::new(BatchSettings {
         base_offset: batch.base_offset(),

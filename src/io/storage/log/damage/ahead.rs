@@ -84,8 +84,9 @@ impl Ahead {
         Ok(())
     }
 
-    /// Checks whether the batches that were just read ahead appear a second time, starting with `batch`. If so, returns
-    /// the position after their second appearance. Either of the two sequences may be the misplaced copy.
+    /// Checks whether the batches after an offset gap occur twice in the segment, the second time starting with
+    /// `batch`. If so, returns the position after the second occurrence. One of the two was written to the wrong place,
+    /// but it is unknown which.
     fn end_of_repetition(&mut self, mut batch: Intact) -> io::Result<Option<u64>> {
         while batch.base < self.last.start {
             let Some(next) = self.successor(batch)? else { return Ok(None) };

@@ -26,9 +26,9 @@ pub(in crate::log) fn read_gaps(dir: &PartitionDir, found: &[DirEntryInfo]) -> i
     let awaits_salvage = found.iter().filter_map(SetAside::of).any(|file| file.was_unreadable());
     match found.iter().any(|it| it.name == GAP_FILE).then(|| GapFile::read(dir)) {
         None => Ok(GapFile::default()),
-        // The gap file, which tells lost offsets from those that compaction has removed, is unreadable. Go on without
-        // it, except if an `*.unreadable.aside` file may still have lost records. Their offsets could then be mistaken
-        // for a gap from compaction, and the records would never be read from that file.
+        // The gap file is unreadable. It tells lost offsets from those that compaction has removed, but the log can
+        // usually be opened without it. Fail only if there is an `*.unreadable.aside` file, which may hold records that
+        // the log has lost. Without the gap file, those records could seem compacted away, and would never be restored.
         Some(Err(error)) if host::fs::is_unreadable(&error) && !awaits_salvage => {
             tracing::warn!(%error, "working out the gaps of a log again");
             Ok(GapFile::default())
@@ -40,9 +40,9 @@ pub(in crate::log) fn read_gaps(dir: &PartitionDir, found: &[DirEntryInfo]) -> i
 impl Damage {
     pub(in crate::log) fn new(gaps: GapFile, found: &[DirEntryInfo]) -> Self {
         let set_aside = Vec::from_iter(found.iter().filter_map(SetAside::of));
-        // `*.aside` files are a sign of an earlier repair, so the producer snapshots may have been written while
-        // records were missing. That would be noted in the gap file. If the gap file is gone, assume that it had such a
-        // note.
+        // `*.aside` files are a sign of an earlier repair. Producer snapshots that were written while records were
+        // missing are incomplete, and only the gap file says whether there are any. If that file is gone, assume that
+        // there are.
         let may_have_lost_invalidation = !gaps.is_stored && !set_aside.is_empty();
         Self {
             may_have_replayed_holes: (may_have_lost_invalidation || set_aside.iter().any(SetAside::was_unreadable))
@@ -124,8 +124,9 @@ impl Examiner<'_> {
             return Ok(Examined::IntactUpto(0));
         }
         let torn = self.cut_torn_end(&mut survey)?;
-        // If the log's last batch is torn but has its full length, the segment must be rewritten without it. Ordinary
-        // recovery might not cut it off: if only the base offset is wrong, the batch still passes its checksum.
+        // The log's last batch may be torn although it has its full length, for example if only its base offset is
+        // wrong. Ordinary recovery might keep such a batch, because it still passes its checksum. So the segment must
+        // be rewritten without that batch.
         let is_last_batch_torn = match &torn {
             Some(bytes) if next_base.is_none() => survey.walk.window.end_of_batch(bytes.start)? == Some(bytes.end),
             _ => false,

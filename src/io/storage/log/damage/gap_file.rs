@@ -30,7 +30,8 @@ pub(crate) struct GapFile {
     /// The offset ranges that are meant to have no records, each as (end, start).
     empty: BTreeSet<(Offset, Offset)>,
     /// The base offsets of the segments that may follow a hole (offsets lost to damage). Recovery must keep these
-    /// segments. It would otherwise conclude from the gap that a crash has cut the log off there.
+    /// segments. Without this list, it would take the missing offsets for a write lost in a crash, and cut the log off
+    /// there.
     pub(in crate::log) hole_ends: BTreeSet<Offset>,
     /// The offset from which the producer state, its snapshots and the aborted transactions lack a hole's batches.
     pub(super) replay_from: Option<Offset>,

@@ -74,9 +74,9 @@ impl Mending {
     /// Begins with the first suspect segment, if there is one. Blocks on the disk.
     pub fn begin(log: &Arc<Log>, now: Timestamp) -> Result<Option<Mending>, CleanError> {
         let Some(segment) = log.repair().first_suspect() else { return Ok(None) };
-        // A read error marks a segment as suspect without setting `may_exist`, because the code that sees the error has
-        // no access to the log. Set the flag here. Otherwise `Repair::holes` would not report the offsets that this
-        // repair finds to be lost.
+        // Set `may_exist`, the flag that says that this log may have damage. A read error marks the segment as suspect,
+        // but cannot set the flag, because the code that sees the error has no access to the log. Without the flag,
+        // `Repair::holes` would not report the offsets that this repair finds to be lost.
         log.damage.may_exist.store(true, SeqCst);
         Ok(Some(Mending { check: Check::begin(log, segment.base, Source::PageCache)?, rewrite: None, part: None, now }))
     }
@@ -153,9 +153,9 @@ impl Mending {
         for (epoch, offsets) in &survey.other_epochs {
             epochs.correct(*epoch, offsets.clone());
         }
-        // The correction may have moved the start of a wrong epoch to the log end offset. An epoch rightly starts there
-        // only if a new leader has appended nothing yet. So remove such an entry, unless the cache had one before the
-        // correction.
+        // The correction may have pushed the start of a wrong epoch to the log end offset, where it has no records.
+        // Remove that entry. But if an epoch already started there before the correction, keep it: it belongs to a new
+        // leader that has appended nothing yet.
         if !has_epoch_at_end {
             epochs.truncate_from_end(end);
         }

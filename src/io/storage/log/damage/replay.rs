@@ -58,7 +58,8 @@ impl Repair<'_> {
     }
 
     /// Returns the producer state from which a replay up to `upto` begins, normally the newest snapshot. If there is no
-    /// snapshot, the state of the deleted batches is taken from the current producer state.
+    /// snapshot, returns what the current producer state knows about the batches that were deleted from the log's
+    /// start.
     pub(in crate::log) fn stored_producers(
         &self,
         writer: &mut Writer,

@@ -35,8 +35,9 @@ pub(super) enum Flaw {
     GarbageAtEnd,
 }
 
-/// Where the invalid bytes lie in the log, by the offset at which they should begin. `Synced` is below the recovery
-/// point. `Committed` is at or above that, but below the stored high watermark. `Recent` is at or above both.
+/// Where invalid bytes lie in the log, judged by the offset that a batch in their place would have. `Synced` means
+/// below the recovery point. `Committed` means at or above the recovery point, but below the stored high watermark.
+/// `Recent` means at or above both.
 enum Place {
     Synced,
     Committed,
@@ -65,9 +66,9 @@ pub(super) fn is_torn(
         // that range ends. If the log then ends below its checkpointed offsets, the loss is recorded in its head file.
         (_, Flaw::GarbageAtEnd) => Ok(true),
         (Place::Synced, _) => Ok(false),
-        // The checksum is right, so a torn write can only have zeroed the start of the header, which the checksum does
-        // not cover. A zeroed base offset and length can be restored. So count the batch as torn only if both are all
-        // zeros, because the zeros may then extend into the leader epoch, which is the next field.
+        // The checksum is right, so a torn write can only have zeroed the first fields, which it does not cover: the
+        // base offset, the length and then the leader epoch. A repair can restore the first two. But if both are all
+        // zeros, the zeros may extend into the leader epoch, so count the batch as torn.
         (Place::Committed, Flaw::Header) => is_zero(window, bytes.start..bytes.start + LOG_OVERHEAD as u64),
         (Place::Committed, Flaw::Garbage) => may_be_unwritten(window, bytes, due),
         (Place::Recent, _) => Ok(true),

@@ -60,8 +60,8 @@ pub(super) struct Walk {
     pub(super) position: u64,
     /// The offset after the last good batch.
     pub(super) next: Offset,
-    /// The end offset of a batch that came after the last good one, and was rejected although its offsets were right,
-    /// because its records may belong to another batch. The next batch should begin at this offset.
+    /// Set after a batch with the right offsets was rejected, because its records may belong to another batch. Holds
+    /// the rejected batch's end offset, at which the next batch should begin.
     after_suspect: Option<Offset>,
     /// The leader epoch of the last good batch.
     pub(super) epoch: LeaderEpoch,
@@ -118,9 +118,9 @@ impl Walk {
     /// Returns `bytes` as one batch, if its length or its magic byte is all that is wrong.
     fn with_mended_length(&mut self, bytes: Range<u64>) -> io::Result<Option<Intact>> {
         let length = |end: u64| end.saturating_sub(bytes.start + LOG_OVERHEAD as u64);
-        // If the length field is one bit off, assume that the bit has flipped. If it differs more and is still a
-        // possible length, the field may be right. A write to the wrong place may then have overwritten the rest of the
-        // batch with another batch's checksum and records.
+        // The length field may be wrong. If it is one bit off, assume that the bit has flipped. If it differs more and
+        // is still plausible, the field may be right, and the bytes after it wrong: a write to the wrong place may have
+        // replaced them with another batch's checksum and records.
         let may_be_misdirected = match self.window.end_of_batch(bytes.start)? {
             Some(declared_end) => (length(declared_end) ^ length(bytes.end)).count_ones() > 1,
             None => false,
@@ -199,8 +199,8 @@ impl Walk {
             _ if may_share_noise && after_base.is_some_and(|base| base != end) => suspect,
             Some(after) if is_dense && is_after_garbage && after.base != end => suspect,
             None if is_last && ends_at_checkpoint => believed,
-            // The log has had no offset gap so far, so this one may come from a damaged base offset. Accept it only if
-            // what follows the batch begins exactly where the batch ends.
+            // The log has had no offset gap so far, so the gap before this batch may come from a damaged base offset.
+            // Accept the batch only if the next header's base offset equals this batch's end offset.
             None if is_dense && !is_after_garbage && after_base != Some(end) => suspect,
             // The batch would have jumped over `boundary`, an offset at which some batch is known to end.
             None if is_last && !is_after_garbage && overlap.contains(&self.expected.boundary) => suspect,
@@ -211,9 +211,11 @@ impl Walk {
         })
     }
 
-    /// Returns true if a flipped bit explains a wrong base offset. There are two signs of a flip. The offset differs
-    /// from the expected one in a single bit. And it is negative or too high for this segment, so the batch cannot be a
-    /// misplaced copy of another batch up to the segment's end.
+    /// Returns true if a flipped bit explains a wrong base offset. There are two signs of a flip:
+    ///
+    /// - The offset differs from the expected one in a single bit.
+    /// - The offset is negative or too high for this segment. So the batch cannot be a misplaced copy of another batch
+    ///   from this segment or an earlier one.
     ///
     /// A replicated log requires both signs. For a log without other replicas, one is enough.
     fn has_flipped(&self, batch: Intact, highest_base: Offset) -> bool {
@@ -278,9 +280,9 @@ impl Walk {
         if is_seconded_before || is_seconded_after {
             return Ok(batch.epoch);
         }
-        // No neighbouring batch confirms the header's epoch. Believe it all the same if two things hold. It lies
-        // between the epochs of the neighbouring batches. And the cached epoch either does not lie between them, or may
-        // be outdated.
+        // No neighbouring batch confirms the header's epoch. Still prefer it to the cached epoch if it lies between the
+        // epochs of the neighbouring batches, and the cached epoch is doubtful. The cached epoch is doubtful if it lies
+        // outside that range, or if the cache may be outdated.
         let in_order = self.epoch..=after.map_or(LeaderEpoch(i32::MAX), |after| after.epoch);
         let is_cache_weak = batch.base >= self.expected.stale_epochs_from || !in_order.contains(&cached);
         Ok(if is_cache_weak && in_order.contains(&batch.epoch) { batch.epoch } else { cached })

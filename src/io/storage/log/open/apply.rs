@@ -62,8 +62,8 @@ impl Opening<'_> {
     }
 
     /// Syncs the rebuilt indexes, and raises the stored recovery point again after [`Step::LowerRecoveryPoint`]. If it
-    /// stayed low, a startup after a crash would rebuild the producer state from compacted segments. That would discard
-    /// their producer snapshots, which include batches that compaction has removed.
+    /// stayed low, a startup after a crash would discard the producer snapshots above it, and rebuild them from the
+    /// segments. The new snapshots would lack the batches that compaction has removed.
     pub(super) fn restore_recovery_point(&self) -> io::Result<()> {
         let is_flushed = |segment: &&Arc<Segment>| self.options.clean || segment.base < self.options.recovery_point;
         self.log.segments.iter().filter(is_flushed).try_for_each(|segment| segment.sync())?;

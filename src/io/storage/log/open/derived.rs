@@ -66,8 +66,8 @@ impl Derived {
         }
     }
 
-    /// Processes a batch that the search for damage has read anyway. From the first offset gap on, batches are ignored
-    /// here, and [`Derived::read_rest`] reads them again.
+    /// Processes a batch that the check for damage has just read, so that it need not be read again. Batches from the
+    /// first offset gap on are ignored here, and left to [`Derived::read_rest`].
     pub(super) fn offer(&mut self, segment: &Segment, batch: &Batch<'_>, options: &OpenOptions) {
         if batch.base_offset() == self.next && fits(segment, batch) {
             // Ignore an error here: `read_rest` will run into it again.
@@ -124,9 +124,9 @@ impl Derived {
         Ok(())
     }
 
-    /// Returns the leader epoch and the offsets of the last batch, or `None` if that epoch seems damaged. No checksum
-    /// covers the epoch. It seems damaged if it is out of order with a neighbouring batch, and the epoch cache does not
-    /// confirm it. `after` is the epoch of the next batch.
+    /// Returns the leader epoch and the offsets of the last batch. Returns `None` if the epoch, which no checksum
+    /// covers, seems damaged: it is out of order with a neighbouring batch, and the epoch cache does not confirm it.
+    /// `after` is the epoch of the next batch.
     fn credible_epoch(&self, after: LeaderEpoch) -> Option<(LeaderEpoch, Offset, Offset)> {
         let (epoch, first, _) = self.unnoted?;
         let is_next_wrong = after.0 < self.believed.0.max(0);

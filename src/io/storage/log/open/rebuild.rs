@@ -84,11 +84,11 @@ impl Opening<'_> {
         state
     }
 
-    /// Reads the leader epochs that the epoch file lacks at the start of the log from the batches, beginning at
-    /// `start`. Replicas need these epochs to compare their logs.
+    /// Restores the leader epochs that are missing at the beginning of the epoch file, by reading the batches from
+    /// `start` on. Replicas need these epochs to compare their logs.
     ///
-    /// Raising the log start offset removes the older epochs from the file. After a power cut, the shortened file may
-    /// be on disk while the new start offset is not.
+    /// Epochs can go missing because raising the log start offset removes the older ones from the file. After a power
+    /// cut, the shortened file may be on disk while the new start offset is not.
     pub(super) fn restore_first_epochs(&mut self, start: Offset) -> io::Result<()> {
         let known = self.log.epochs.earliest().map_or(self.log.end, |(_, offset)| offset);
         if known <= start {
@@ -114,8 +114,8 @@ impl Opening<'_> {
         Ok(())
     }
 
-    /// Saves the producer state of a log that ends below `start`, in a snapshot at `start`. Only committed batches are
-    /// included.
+    /// Writes the producer state to a snapshot at `start`, so that the state survives when the log is emptied. That
+    /// happens if the log ends below `start`, its log start offset. The snapshot includes only committed batches.
     pub(super) fn carry_producers_to(&mut self, start: Offset) -> io::Result<()> {
         if self.options.config.is_replicated {
             // The state lacks the batches between the log's end and `start`, which another replica may know.
@@ -156,17 +156,18 @@ impl Opening<'_> {
     /// Returns the producer state of the newest snapshot at or below `max_offset`.
     fn load_producers(&mut self, start: Offset, max_offset: Offset) -> io::Result<Producers> {
         let expiration = self.options.config.producer_expiration_ms;
-        // Was there ever a snapshot at the first segment's base offset? Ottla writes one whenever it rolls a log or
-        // empties it to start over, and a stored head shows that Ottla has written this log. Apache Kafka may start a
-        // log over without a snapshot.
+        // Find out whether there was ever a snapshot at the first segment's base offset. If the log has a head file,
+        // Ottla has written the log, and Ottla takes a snapshot whenever it rolls a log or empties it. Apache Kafka may
+        // empty a log without taking a snapshot.
         let had_first = (self.log.stored_head.is_some() && start > Offset(0))
             || self.log.snapshots.has_any(Offset(1), start.min(max_offset));
         let producers = self.log.snapshots.load(self.dir, start, max_offset, self.now, expiration)?;
         if !self.log.snapshots.has_any(self.log.start.tier_end().unwrap_or(Offset(0)), max_offset) {
             // Only the tier or another replica knows the producers of the batches before the first segment.
             let deleted = (had_first && self.options.config.is_replicated).then(|| start.plus(-1));
-            // Mark the producer state as invalid from one offset below the first segment. This startup may write a
-            // snapshot at that segment's base offset, and that snapshot must count as invalid too.
+            // Mark the producer state as invalid. Snapshots above the marked offset are discarded later. So mark the
+            // offset just below the first segment, because this startup may write an incomplete snapshot at that
+            // segment's base offset.
             let in_tier = self.log.start.tier_end().map(|end| end.plus(-1));
             self.invalidate_producers(in_tier.or(deleted))?;
         }

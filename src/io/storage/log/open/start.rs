@@ -46,9 +46,8 @@ impl FoundStart {
         let first_epoch = epochs.earliest().map(|(_, from)| from);
         let deleted_below = match (stored, first_epoch) {
             (Some(head), _) => head.start,
-            // Do not believe a checkpointed start offset above the start of the first leader epoch. The checkpoint has
-            // no checksum. If damage had raised the offset and this replica became the leader, all replicas would
-            // delete records.
+            // The checkpoint has no checksum, so damage may have raised its start offset. If this replica then became
+            // the leader, all replicas would delete records. So let the log start no later than its first leader epoch.
             (None, Some(from)) if config.is_replicated => options.log_start.min(from),
             (None, _) => options.log_start,
         };
@@ -62,9 +61,9 @@ impl FoundStart {
         let before_segments = match (expected_from, first_base) {
             (Some(from), Some(base)) if from < base && config.tier.is_some() => BeforeSegments::Tiered(base),
             (Some(from), Some(base)) if from < base && config.is_replicated => BeforeSegments::Lost(from..base),
-            // The first segment begins later than expected. Report that as a loss only if the head file has the start
-            // offset, or after a clean shutdown. Otherwise the expected start comes from the epoch file, which after a
-            // crash may simply be older than the last deletion of segments.
+            // The first segment begins later than expected. That is a loss if the expected start is reliable: it comes
+            // from the head file, or the shutdown was clean. Otherwise it comes from the epoch file, which after a
+            // crash may not reflect the last deletion of segments.
             (Some(from), Some(base)) if from < base && (stored.is_some() || options.clean) => {
                 BeforeSegments::Dropped(from..base)
             }
@@ -88,8 +87,9 @@ impl FoundStart {
     }
 }
 
-/// Refuses a tiered log that has lost the leader epochs of the offsets below its first segment. As a leader, such a log
-/// would conclude that the remote segments belong to another history, and delete them.
+/// Fails for a tiered log that has lost the leader epochs of the offsets below its first segment. Remote segments are
+/// matched to a log by their epochs. So as a leader, such a log would conclude that its remote segments are not its
+/// own, and delete them.
 pub(super) fn check_needs_no_epochs(
     options: &OpenOptions,
     stored: Option<&Head>,

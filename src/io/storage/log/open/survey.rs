@@ -110,7 +110,7 @@ impl Opening<'_> {
     }
 
     /// After a clean shutdown, finds the end of the log, and returns true if it is below the offset at which the log
-    /// was closed. This replica may be elected, so such a loss must not go unnoticed.
+    /// was closed. Such a loss must be noticed, because this replica could otherwise be elected as if it were complete.
     fn has_lost_its_end(&self, findings: &mut Findings, examiner: &Examiner<'_>) -> io::Result<bool> {
         let closed_at = self.options.recovery_point;
         let is_known = findings.is_repairable && self.log.snapshots.latest() == Some(closed_at);
@@ -188,9 +188,9 @@ impl Opening<'_> {
         let problem = derived.read_rest(&segment, options)?;
         // A power cut can leave a zero in the place of the magic byte of a batch that was not synced.
         let was_synced = options.clean || base < options.recovery_point;
-        // Damage can zero the magic byte of a synced batch too, which then looks like message format 0. So a replicated
-        // log is refused as too old only if it begins with a valid message of an old format. A replica that stayed
-        // offline by mistake could block an election forever.
+        // Damage can zero the magic byte of a synced batch too, which then looks like message format 0. So fail with
+        // "old format" for a replicated log only if it begins with a valid message of an old format. A wrong failure
+        // would keep the replica offline, which could block an election forever.
         let is_only_copy = !options.config.is_replicated;
         if let (0, Some(BatchError::Magic(magic @ 0..=1))) = (derived.position, problem)
             && ((is_only_copy && (magic != 0 || was_synced)) || at_load::starts_with_old_message(&segment)?)
