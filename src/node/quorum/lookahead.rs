@@ -84,8 +84,8 @@ impl Lookahead {
             let mut status = stored.borrow_and_update().clone();
             match *contact.borrow_and_update() {
                 // If this node knows no leader, believe the leader that the fetch responses name, even if this node's
-                // own epoch is higher. This node may be a candidate that has raised its epoch, while its slow disk is
-                // still writing its vote.
+                // own epoch is higher. A higher epoch does not prove that the leader was replaced: this node may have
+                // raised it as a candidate, and its slow disk may still be writing its vote.
                 Contact::Answering(leader, epoch) if status.leader.is_none() || epoch > status.epoch => {
                     status = Status { leader: Some(leader), epoch, active: false, ..status };
                 }
@@ -206,9 +206,9 @@ impl Lookahead {
             "the active controller lacks committed metadata below offset {}, which this broker has applied",
             newest.end
         );
-        // Do not stop the node in two cases, in which nothing may have been lost. If the responder's epoch is lower
-        // than the image's, it is a deposed leader, which may lack committed records. If this node has stored the whole
-        // image, it may simply be a voter that stored a record before the leader did.
+        // Keep running in two cases, because they do not prove that records were lost. First, a responder with a lower
+        // epoch than the image's is a deposed leader, which may lack committed records. Second, if this node has the
+        // whole image on disk, it may simply be a voter that stored a record before the leader did.
         if leader_epoch >= newest.epoch && self.publisher.is_ahead() {
             self.publisher.fail(&error.to_string());
         }

@@ -249,8 +249,8 @@ impl Fetcher {
         blocking(move || replica.install(incoming.download)).await
     }
 
-    /// Starts or doubles the backoff. The first failure in a series is logged at once. A failure with a different
-    /// reason is logged once, if it persists.
+    /// Starts or doubles the backoff after a failed fetch. The first failure in a series is logged at once. If the
+    /// failures continue for some seconds, each further reason is logged once.
     fn back_off(&mut self, reason: &str) {
         if let Some(incoming) = &mut self.incoming {
             incoming.wanted = false;

@@ -44,8 +44,8 @@ pub(super) fn unknown(usual: &[NodeId], logs: &[Replica<'_>]) -> Partition {
     Partition::new(&PartitionRecord { isr: replicas.clone(), replicas, ..PartitionRecord::default() })
 }
 
-/// Sets a partition's state as if all its replicas had stopped, and the most complete one had stopped last. Returns the
-/// reason why the partition may lack committed records, if there is one.
+/// Sets a partition's state as if all its replicas had stopped. Normally only the replica with the most complete log
+/// remains eligible to lead. Returns the reason why the partition may lack committed records, if there is one.
 pub(super) fn reset(
     partition: &mut Partition,
     mut logs: Vec<Replica<'_>>,

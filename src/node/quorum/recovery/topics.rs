@@ -95,8 +95,8 @@ fn choose_id(
     if let Some(id) = by_id.keys().find(|id| chosen.contains(&id.to_string())) {
         return Ok(Some(*id));
     }
-    // If no copy of the metadata knows a topic id, its topic may have been created after all copies were made, or
-    // deleted before. So the topic may still exist.
+    // A topic id that no copy of the metadata knows may be that of a live topic, which was created after all copies
+    // were made. It may also be that of a topic deleted before then, but we cannot tell.
     let may_be_live = |id: &TopicId| Some(*id) == current || copies.iter().all(|copy| copy.topic_by_id(*id).is_none());
     let mut rivals = Vec::from_iter(by_id.iter().filter(|(id, _)| may_be_live(id)));
     if rivals.is_empty() && current.is_none() {

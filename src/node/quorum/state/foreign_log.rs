@@ -87,8 +87,8 @@ pub(crate) fn replace_log(dir: &Path, log: &MetadataLog, now: Timestamp) -> Resu
     Ok(())
 }
 
-/// Resumes a replacement after a restart. Removes files that are no longer needed, and returns the content of the
-/// `raft-mark` file, if it exists.
+/// After a restart, resumes replacing the local metadata log with the leader's log. Removes files that are no longer
+/// needed, and returns the content of the `raft-mark` file, if it exists.
 pub(crate) fn resume_replacement(
     dir: &Path,
     log: &MetadataLog,

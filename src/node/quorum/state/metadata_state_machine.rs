@@ -145,8 +145,8 @@ pub(crate) struct MetadataStateMachine {
 pub(crate) struct Unconfirmed {
     /// The image that is known to be committed: that of the latest local snapshot.
     pub(crate) confirmed: AppliedImage,
-    /// True if the possibly uncommitted records came from the leader as a snapshot, rather than from the local log.
-    /// That snapshot replaces the local log once a later Raft entry is committed.
+    /// True if the records that may be uncommitted are the leader's, received as a snapshot. False if they are in the
+    /// local log. The leader's snapshot replaces the local log once a later Raft entry is committed.
     pub(crate) replaces_log: bool,
 }
 
@@ -206,9 +206,9 @@ impl MetadataStateMachine {
         *self = Self { history: self.history.clone(), ..loaded };
     }
 
-    /// Marks the log inherited from Apache Kafka as committed. If that log came from the leader, it now replaces the
-    /// local log. Call this method when the first Raft entry after the inherited log is committed. Returns true if the
-    /// log was unconfirmed until now.
+    /// Marks the log inherited from Apache Kafka as committed. If this voter has received the leader's log in place of
+    /// its own, the received log now replaces the local files. Call this method when the first Raft entry after the
+    /// inherited log is committed. Returns false if the log was already known to be committed.
     pub(crate) fn confirm(&mut self, now: Timestamp) -> Result<bool, StateMachineError> {
         let Some(unconfirmed) = self.unconfirmed.take() else { return Ok(false) };
         if unconfirmed.replaces_log {

@@ -20,8 +20,8 @@ pub(crate) struct ImagePublisher {
     images: watch::Sender<AppliedImage>,
     /// The newest image. Unlike `images`, it may have records that are not stored yet; see [`crate::Lookahead`].
     newest: watch::Sender<AppliedImage>,
-    /// True while `newest` is ahead of the disk. It is set when an image is published before its records are stored,
-    /// and cleared once the stored image ends with the same batch. Take this lock before changing `newest`.
+    /// True while the image in `newest` has records that may not be on the disk yet. It is cleared once the image of
+    /// the stored records ends with the same batch as `newest`. Take this lock before changing `newest`.
     is_ahead: Mutex<bool>,
     status: Arc<watch::Sender<Status>>,
 }

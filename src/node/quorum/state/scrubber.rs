@@ -110,7 +110,8 @@ impl Scrubber {
         }
     }
 
-    /// Begins a pass over all files if one is due. Also queues the snapshot that another node has asked for, if any.
+    /// Begins a pass over all files if one is due. If another node has asked for a snapshot, also queues that snapshot
+    /// to be checked for damage.
     fn plan(&mut self, state_machine: &mut MetadataStateMachine) {
         let interval_ms = state_machine.snapshots.scrub_interval_ms();
         let began = *self.pass_began.get_or_insert_with(clock::monotonic);

@@ -133,8 +133,8 @@ impl Reconfiguration {
                 }
             }
             if has_failed {
-                // Pause before trying again. This loop wakes whenever a controller announces its id and addresses. The
-                // failed attempts have caused such announcements themselves, so the loop would otherwise spin.
+                // Pause before trying again. This loop wakes whenever a controller announces its id and addresses, and
+                // each attempt makes the controller do so again. Without the pause, the loop would spin.
                 task::sleep(Duration::from_millis(self.peers.election.leader_timeout_ms(0))).await;
             } else {
                 wait.end();

@@ -55,9 +55,9 @@ pub(crate) fn start(config: &QuorumConfig, now: Timestamp) -> Result<LoadedVoter
     loaded.map_err(|error| error.with_advice(&config.dir))
 }
 
-/// Starts a new Raft journal if the old journal or the `raft-mark` file is damaged, and that loses nothing. The
-/// metadata log must already have all of the journal's records, and this node must be the only voter. In a quorum with
-/// several voters, a voter needs the ids of its entries for elections.
+/// Starts a new Raft journal if the old journal or the `raft-mark` file is damaged. This is done only if nothing is
+/// lost by it: the metadata log has all of the journal's records, and this node is the only voter. With several voters,
+/// the journal is still needed, because elections compare the ids of its entries.
 fn restart_damaged_journal(config: &QuorumConfig, now: Timestamp) -> Result<bool, StartError> {
     let (_, dir) = check_dir(&config.dir, config.node_id)?;
     let found = journal::inspect(&dir)?;

@@ -34,10 +34,10 @@ impl Driver {
             }
         };
         if matches!(change, VoterChange::Remove(key, _) if key.id == self.config.node_id) {
-            // A leader does not remove itself; it hands over the leadership instead. Suppose that it stopped while its
-            // own removal was uncommitted. It could not be a candidate, because its log says that it is no voter. It
-            // would not vote for the others either, because its log is longer. In a quorum of two, nobody could be
-            // elected any more.
+            // A leader does not remove itself; it hands over the leadership instead. Suppose that it proposed its own
+            // removal, and restarted before that was committed. It could not be a candidate, because its log says that
+            // it is no voter. It would not vote for another candidate either, because its log is longer. In a quorum of
+            // two, nobody could be elected any more.
             self.transfer_leadership().await;
             self.heartbeats.resume();
             let _ = reply.send(Err(SubmitError::NotController { leader: None }.into()));

@@ -58,8 +58,10 @@ impl Feeds {
     }
 
     /// Returns this leader's vote (its term and node id) and its last applied entry. Returns `None` if this voter does
-    /// not lead, or if no records of its epoch are committed yet. Nothing may be sent to observers before then: the
-    /// only voter of a quorum delays writing entries without records, so a committed entry may not be on its disk yet.
+    /// not lead, or if no records of its epoch are committed yet.
+    ///
+    /// Nothing may be sent to observers before such records are committed. A leader that is the only voter delays
+    /// writing entries without records, so it could otherwise send an entry that is not on its own disk.
     fn leadership(&self) -> Option<(Vote, LogId)> {
         let metrics = self.raft.metrics();
         let (vote, applied) = {

@@ -76,8 +76,8 @@ impl Founder {
         if !matches!(verdict, Some((_, Message::CompareResponse(verdict))) if verdict.is_established) {
             return false;
         }
-        // Require the other controller's quorum to be dynamic. A static quorum knows its voters only by node id, so it
-        // cannot show that its voter had the disk that this node has now.
+        // Require the other controller's quorum to be dynamic. A static quorum knows its voters only by node id,
+        // without a directory id. So it cannot show that this node was its voter with the same disk.
         let introduction = ask(&self.peers, route, other, Message::Introduce(self.peers.introduction())).await;
         matches!(introduction, Some((_, Message::IntroduceResponse(theirs))) if theirs.is_dynamic)
     }

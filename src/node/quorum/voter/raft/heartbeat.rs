@@ -113,9 +113,9 @@ impl Heartbeats {
                 let Ok(committed) = raft.with_raft_state(|state| state.committed).await else { return };
                 while beats.try_join_next().is_some() {}
                 let now = clock::monotonic();
-                // Do not count the time by which this round is late. While this node was paused it sent no heartbeats,
-                // so it could get no responses. Stopping the heartbeats for that reason would cause a needless
-                // election.
+                // If this round is late, do not count the delay as time without a majority. This process was paused, so
+                // it sent no heartbeats and could get no responses. A leader without a majority suspends its
+                // heartbeats, which here would cause a needless election.
                 had_majority_at = had_majority_at.plus_ms(now.ms_since(next)).min(now);
                 if self.peers.majority_within(now, self.peers.majority_ms()) {
                     had_majority_at = now;

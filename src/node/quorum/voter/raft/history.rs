@@ -41,8 +41,8 @@ pub(crate) struct Verdict {
     pub(crate) committed: Option<Point>,
     /// The term that the comparing voter leads; 0 if it is not the leader.
     pub(crate) led_term: u64,
-    /// True if the comparing voter is the leader, has committed an entry of its term, and has a majority without the
-    /// other voter.
+    /// True if the voter that has compared the logs is a working leader: it has committed an entry of its term, and has
+    /// a majority without the voter that asked for the comparison.
     pub(crate) is_established: bool,
 }
 
@@ -113,12 +113,13 @@ impl History {
     /// Returns true if the local log diverges from the log of another controller. `verdict` is the result of that
     /// controller's comparison of the two logs.
     pub(crate) async fn diverges(&self, verdict: &Verdict, is_only_voter: bool) -> Result<bool, MessageError> {
-        // Compare in this direction too. The check looks for one side's last committed entry in the other side's log,
-        // so it works only on the side that is ahead.
+        // Repeat the comparison here. It looks for the other side's last committed entry in the local log, so it is
+        // conclusive only on the side whose log is ahead.
         //
-        // A leader that lacks a committed entry normally counts as diverging. But this voter may just have been deposed
-        // without knowing it, so pretend that the other controller's term is later. The exception is the only voter of
-        // a quorum: nobody can depose it, so it must have the entries of every term.
+        // If this voter is the leader and lacks that entry, the logs would normally count as diverging. But a newer
+        // leader may have committed the entry, without this voter knowing that it was deposed. To allow for that,
+        // pretend that the other controller's term is later. The only voter of a quorum cannot be deposed, so it gets
+        // no such allowance.
         let term = if is_only_voter { 0 } else { u64::MAX };
         let theirs = Account { term, committed: verdict.committed, tail: Vec::new() };
         Ok(verdict.diverges || self.compare(&theirs, false).await?.diverges)

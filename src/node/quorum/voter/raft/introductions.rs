@@ -55,9 +55,9 @@ impl Peers {
             return;
         }
         if self.roster.voters().find(key).is_none() {
-            // The sender is not a voter as far as this node knows, but it may be the leader. This node refuses to
-            // follow a leader that it cannot reach, and it may have lacked the sender's address until now. Normally a
-            // successful probe ends that refusal, but only known voters are probed. So end the refusal here.
+            // The sender is not a known voter, but it may be the leader. This node refuses to follow a leader to which
+            // its probes have failed, and they may have failed only because the sender's address was unknown until now.
+            // Only known voters are probed regularly, so no later probe would correct that. Forget the failures.
             self.contact(key, Contact::forget_probes);
         }
         self.roster.note_introduction(introduction);

@@ -234,9 +234,9 @@ impl RaftNetwork<Types> for PeerClient {
             self.is_behind = !matches!(response, Ok(Message::AppendResponse(AppendEntriesResponse::Success)));
         }
         match response.map_err(|error| rpc_error(&error))? {
-            // The voter has a newer term, but do not tell openraft yet. openraft would end its replication task. It may
-            // be about to hand that task a snapshot for this lagging voter, and fails if the task has ended. The
-            // response to the next entries or snapshot will reveal the newer term.
+            // The voter has a newer term, but do not tell openraft yet, because openraft would end its replication task
+            // for this voter. The voter lags, so openraft may be about to hand that task a snapshot, and would fail if
+            // the task had ended. The response to the next entries or snapshot will reveal the newer term.
             Message::AppendResponse(AppendEntriesResponse::HigherVote(_)) if is_empty && self.is_behind => {
                 Err(RPCError::Network(NetworkError::new(&io::Error::other("the voter knows a newer term"))))
             }

@@ -125,9 +125,9 @@ impl Peers {
         let channel = message.channel();
         let sent_at = clock::monotonic();
         let mut response = self.exchange(target, message, timeout).await;
-        // The response may say that the responder has voted for this node in a later term. This node may have asked for
-        // that vote before it lost its disk. openraft would conclude that this node is now a candidate or the leader in
-        // that term. So pass on only the term.
+        // The response may say that the responder has voted for this node in a later term. That is possible if this
+        // node asked for the vote, and then lost its disk. openraft would wrongly conclude that this node is now a
+        // candidate or the leader in that term. So remove the node id from the vote, and pass on only the term.
         if let Some(vote) = response.as_mut().ok().and_then(Message::responder_vote)
             && vote.leader_id.voted_for == Some(super::raft_id(self.me))
             && Some(vote.leader_id.term) > message.term()
@@ -146,7 +146,8 @@ impl Peers {
         response
     }
 
-    /// Sends a probe or a comparison. Its timeout is not adapted to the link, so that only a real failure counts.
+    /// Sends a probe or a request to compare logs. The timeout is long and fixed, instead of adapted to the link's
+    /// speed, so that a slow response is not mistaken for a failure.
     pub(crate) async fn inquire(&self, target: ReplicaKey, message: &Message) -> io::Result<Message> {
         self.exchange(target, message, self.inquiry_ms()).await
     }

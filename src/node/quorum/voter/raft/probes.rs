@@ -168,8 +168,8 @@ impl Probes {
         }
     }
 
-    /// Returns true if a voter other than `node` is the leader, and nothing shows a problem with the leader or with
-    /// `node`.
+    /// Returns true if `node` seems to be a healthy follower: another voter is the leader, heartbeats are getting
+    /// through, and no problem with `node` is known.
     fn is_working_follower(&self, node: ReplicaKey) -> bool {
         let last_message = if serve::is_leader(&self.history.raft) {
             self.peers.follower(node).map(|follower| follower.at)
@@ -209,9 +209,9 @@ impl Probes {
 
     /// Responds to a voter that asks to compare logs.
     pub(crate) async fn on_compare(&self, from: ReplicaKey, theirs: &Account) -> Result<Message, MessageError> {
-        // If the response says that this node has a majority without the sender, a sender with a diverging log stops.
-        // So say that only to a voter of this node's own quorum. This node may belong to a second cluster, while the
-        // sender still takes it for a fellow voter.
+        // The response says whether this node has a majority without the sender. If so, and the logs diverge, the
+        // sender stops. So claim a majority only if the sender is a voter of this node's quorum. Otherwise this node
+        // may belong to a second cluster, and must not stop a voter of the real one.
         let outvotes = self.peers.others().any(|voter| voter == from) && self.peers.has_majority_without(from);
         Ok(Message::CompareResponse(self.history.compare(theirs, outvotes).await?))
     }
@@ -295,8 +295,8 @@ impl Probes {
             }
         }
         let (compared, verdict) = self.compare_with(node).await.map_err(|_| MessageError::Refused)?;
-        // Also refuse if the node that answered the comparison is not the leader of the request's term. The request may
-        // have been sent before that node restarted, and the log that the node has now says nothing about it.
+        // Also refuse if the sender no longer leads in the term of its request. It may have restarted since it sent the
+        // request, and then the log that was just compared may not be the log that the request came from.
         refuse_if(verdict.diverges || verdict.led_term != vote.leader_id.term)?;
         Ok(compared)
     }
@@ -352,8 +352,8 @@ impl Probes {
         Ok((own, Verdict { diverges, ..verdict }))
     }
 
-    /// Restarts the replication to a follower that stays behind. If a follower has lost entries, openraft still
-    /// believes that it has them, until the follower rejects a new entry. So the leader writes a dummy entry, which
+    /// Restarts the replication to a follower that stays behind. If a follower has lost entries, openraft does not
+    /// notice until the follower rejects a new entry. To cause that rejection, the leader writes a dummy entry, which
     /// adds nothing to the metadata log.
     ///
     /// `behind` is the result of the previous call: the follower's last entry, and the number of probes for which that

@@ -40,7 +40,8 @@ pub(super) fn compare(theirs: Option<LogId>, journal: &Journal) -> Ordering {
     }
 }
 
-/// Returns the last entry id to put in a request for the vote of `voter`. This candidate's journal ends with `own`.
+/// Returns the id that this candidate presents as its last entry when it asks `voter` for its vote. `own` is the id of
+/// the entry that its journal really ends with.
 pub(super) async fn last_entry_for(
     voter: ReplicaKey,
     own: Option<LogId>,
@@ -60,9 +61,9 @@ pub(super) async fn last_entry_for(
     }
 }
 
-/// Lowers the term in the id of a synthetic entry (the placeholder for a whole log) by one. For a voter of an earlier
-/// release, the id then ranks below all real entries of its true term, and above those of earlier terms. Returns the id
-/// of a real entry unchanged.
+/// Lowers the term in the id of a synthetic entry (the placeholder for a whole log) by one. A voter of an earlier
+/// release compares only ids. It then ranks this entry below all real entries of the original term, and above those of
+/// earlier terms. Returns the id of a real entry unchanged.
 fn lowered(id: LogId) -> LogId {
     match (synthetic_position(id), term(&id).checked_sub(1)) {
         (Some(_), Some(lower_term)) => log_id(lower_term, id.index),

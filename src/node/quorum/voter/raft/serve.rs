@@ -260,7 +260,8 @@ impl Server {
         Ok(Message::AppendResponse(response))
     }
 
-    /// Fails unless this voter may process a request of this leader. Returns a guard unless the leader's term is stale.
+    /// Fails if this voter refuses to process a request of the leader `from`. The returned guard keeps this voter from
+    /// starting an election while it processes the request. There is no guard if the leader's term is stale.
     async fn admit(
         &self,
         from: ReplicaKey,
@@ -377,8 +378,8 @@ impl Server {
         }
         let _shared = self.peers.log_access.read().await;
         // The journal may end before the snapshot does, and yet have entries of a later term than the snapshot.
-        // openraft assumes that this never happens. Such entries are uncommitted, so remove them first: pass openraft a
-        // request that conflicts with the first of them, which makes it truncate the journal there.
+        // openraft assumes that this never happens. Such entries are uncommitted, so they can be removed before the
+        // snapshot is installed. To make openraft truncate them, pass it a request that conflicts with the first one.
         if let Some(last) = snapshot.mark.id
             && let Some(later) =
                 self.journal.points_after(None).iter().find(|it| it.id > last && it.id.index <= last.index)

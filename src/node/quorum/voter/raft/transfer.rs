@@ -15,8 +15,8 @@ use crate::files::voter_set::ReplicaKey;
 /// A transfer fails after this many consecutive attempts that make no progress.
 ///
 /// If the receiver has dropped the parts that it had, the transfer fails at once instead of starting over. The receiver
-/// may have refused the whole message, and only the caller knows whether this voter is still the leader and should send
-/// the message again.
+/// may have dropped them because it refuses the message. The caller must then decide whether to send it again, since
+/// only the caller knows whether this voter is still the leader.
 pub(super) const MAX_TRIES: usize = 4;
 /// Maximum size of a reassembled message. The journal (the Raft log on disk) has the same limit for one chunk.
 const MAX_MESSAGE: u64 = 1 << 30;

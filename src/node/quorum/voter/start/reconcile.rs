@@ -146,9 +146,9 @@ fn epoch_at(log: &MetadataLog, offset: Offset) -> Result<LeaderEpoch, StartError
     Ok(batch.leader_epoch())
 }
 
-/// Appends those batches of an entry that the log lacks. The entry is committed, because the log has its first batch.
-/// Truncating that batch instead would be wrong: while running as a broker, this node may have taken a snapshot after
-/// it.
+/// Completes an entry that is only partly in the metadata log, by appending its remaining batches. The entry is
+/// committed, because the log has its first batch. Truncating the log instead would be wrong: while running as a
+/// broker, this node may have taken a snapshot that includes the first batch.
 fn append_rest(log: &MetadataLog, records: &Proposal) -> Result<(), LogError> {
     for batch in Batches::new(&records.bytes).flatten() {
         if batch.base_offset() >= log.end() {
