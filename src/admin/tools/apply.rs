@@ -1,7 +1,8 @@
 //! `ottla apply`: makes a cluster match a file. [`export`] writes such a file.
 //!
-//! The [`File`] is compared with the cluster, which gives a [`plan`] of steps. All steps are checked before the first
-//! step is carried out. Before the comparison, [`fit`] and [`state`] take entries out of the file.
+//! The command compares the [`File`] with the cluster, and makes a [`plan`] of steps. It checks all steps before it
+//! carries out the first. Two options take entries out of the file before the comparison: `--fit` removes what a small
+//! test cluster does not support ([`fit`]), and `--state` removes the values that were not edited ([`state`]).
 
 mod batches;
 mod current;

@@ -166,8 +166,8 @@ fn unread_records(groups: &unread::Positions, topic: &TopicForecast) -> Vec<Unre
     unread
 }
 
-/// Opens a second connection for the forecast. Each connection collects the results that it could not get, and a result
-/// that only the forecast lacks must not make the command fail.
+/// Opens a second connection, for forecasting which records a change removes. A connection keeps a list of the results
+/// that it could not get, and that list can make the command fail. An incomplete forecast must not do that.
 async fn connect(cluster: &Cluster) -> Result<Cluster, ToolError> {
     let timeout = cluster.patience.timeout() / 2;
     let mut second = Cluster::start(cluster.addresses().to_vec(), cluster.dialer().clone(), timeout).await?;

@@ -290,8 +290,8 @@ pub async fn store(
     configs::alter(cluster, &defaults, &[(key, value)], is_dry_run).await
 }
 
-/// Fails if a rule protects a topic from deletion, without trying to delete it. Finds no rule if the client may not
-/// read the rules.
+/// Fails if a rule protects a topic from deletion. Only reads the rules, and deletes nothing. Succeeds if the client
+/// may not read the rules.
 pub async fn check_deletion(cluster: &mut Cluster, topic: &str) -> Result<(), ToolError> {
     check_protection(cluster, topic, TopicRule::protects, "deleted").await
 }

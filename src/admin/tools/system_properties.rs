@@ -77,10 +77,11 @@ impl SystemProperties {
         Ok(Some((path.to_owned(), String::from_utf8_lossy(bytes).into_owned())))
     }
 
-    /// Rejects a Java system property with which Apache Kafka would refuse peers that Ottla accepts.
+    /// Rejects the Java system property that turns on checks for revoked certificates. Ottla makes no such checks, so
+    /// it would accept peers that Apache Kafka refuses.
     ///
     /// # Errors
-    /// The node uses TLS, and is told to check for revoked certificates.
+    /// The property is `true`, and the node uses TLS.
     pub fn check(&self, config: &NodeConfig) -> anyhow::Result<()> {
         let listeners = &config.listeners;
         let mut names = listeners.all.iter().map(|listener| &listener.name).chain(&listeners.controller_names);

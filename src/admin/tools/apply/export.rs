@@ -176,9 +176,9 @@ async fn configs(cluster: &mut Cluster, resources: Vec<Resource>) -> Result<BTre
     Ok(all)
 }
 
-/// Returns the cluster-wide broker defaults. Leaves out `min.insync.replicas` if the controller seems to have stored it
-/// by itself, from its static settings (KIP-966). Otherwise an export from a laptop would set it to 1 for every cluster
-/// that the file is applied to.
+/// Returns the cluster-wide broker defaults. Leaves out `min.insync.replicas` if no operator seems to have set it,
+/// because the controller also stores that default by itself, from its static settings (KIP-966). Otherwise an export
+/// from a laptop would set the value to 1 in every cluster that the file is applied to.
 async fn broker_defaults(cluster: &mut Cluster) -> Result<Configs, ToolError> {
     const MIN_ISR: &str = "min.insync.replicas";
     /// `STATIC_BROKER_CONFIG` and `DEFAULT_CONFIG`.

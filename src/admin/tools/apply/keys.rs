@@ -18,9 +18,9 @@ pub fn decides_retention(name: &str) -> bool {
     RETENTION.contains(&name) || retention_with_default(name).is_some() || name == "remote.storage.enable"
 }
 
-/// Returns true if a new value may lower one of the limits in [`RETENTION`]. Callers also have a forecast of the
-/// records that a change deletes, but that is not enough. The forecast ignores the compaction settings, and limits that
-/// apply to no topic yet.
+/// Returns true if a new value may lower one of the limits in [`RETENTION`]. Callers need this check in addition to
+/// their forecast of the records that a change would delete. That forecast misses changes of the compaction settings,
+/// and of limits that do not apply to any topic yet.
 pub fn may_lower_limit(name: &str, old: Option<&str>, new: &str) -> bool {
     // A negative number means that there is no limit.
     let Ok(new) = new.trim().parse::<u64>() else { return false };

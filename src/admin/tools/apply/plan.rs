@@ -41,8 +41,8 @@ pub async fn plan(cluster: &mut Cluster, file: &File, prune: &Prune) -> Result<V
         // Set rules after topics. A cluster may have topics that break a rule which was added later, and it must be
         // possible to apply that cluster's export to an empty cluster.
         Step::SetQuotas(..) | Step::SetRule { .. } => 4,
-        // Change ACLs late, because they may take away this client's rights. In this order, no intermediate state
-        // allows what both the old and the new ACLs deny.
+        // Change ACLs late, because they may take away this client's rights. Add the deny ACLs first and remove them
+        // last. Then nothing that both the old and the new ACLs deny is allowed in between.
         Step::AddAcl(acl) if acl.permission_type == AclPermissionType::Deny => 5,
         Step::AddAcl(_) => 6,
         Step::RemoveAcl(acl) if acl.permission_type == AclPermissionType::Allow => 7,
@@ -54,9 +54,10 @@ pub async fn plan(cluster: &mut Cluster, file: &File, prune: &Prune) -> Result<V
 }
 
 /// Returns the topics whose retention must be changed before the brokers' default retention is. If the defaults changed
-/// first, these topics would briefly run with a mix of old and new settings, which could delete records that both the
-/// old and the new settings keep. Fails if neither order avoids such a mix, because a topic inherits one of the changed
-/// defaults.
+/// first, these topics would briefly run with a mix of old and new settings. That mix could delete records that both
+/// the old and the new settings keep.
+///
+/// Fails if one of these topics is to inherit a default that changes, because then both orders lead to such a mix.
 fn before_defaults(file: &File, steps: &[Planned]) -> Result<BTreeSet<Resource>, ToolError> {
     let (mut defaults, mut topics) = (Vec::new(), BTreeSet::new());
     for (step, _) in steps {

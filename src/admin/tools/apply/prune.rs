@@ -63,8 +63,9 @@ impl Prune {
         if acl.resource_type == ResourceType::Cluster {
             return self.covers(Kind::Acls, None);
         }
-        // A prefixed or wildcard ACL also applies to longer names, so the scope must cover those too. To test that,
-        // append 256 characters to the name. In practice, only a scope that ends in `*` matches the result.
+        // A prefixed or wildcard ACL also applies to longer names, so `--scope` must match those too. For example, the
+        // scope `orders*` covers an ACL for the prefix `orders`, but the scope `orders` does not. To test this, append
+        // 256 characters to the name.
         let longer = format!("{}{}", acl.resource_name, "\0".repeat(256));
         let has_longer_names = acl.pattern_type == PatternType::Prefixed || acl.resource_name == model::acl::WILDCARD;
         self.covers(Kind::Acls, Some(&acl.resource_name))

@@ -80,8 +80,8 @@ pub async fn run(cluster: &mut Cluster, args: &CanStopArgs) -> Result<Report, To
         return Err(ToolError::Usage(format!("there is no node {id}")));
     }
     obstacles.extend(partitions::obstacles(cluster, &states, &brokers, &stopping, &args.ignore_topic).await?);
-    // Do not report the results that could not be read. Each has either been listed as an obstacle already, or only
-    // means that the names of some affected groups are missing.
+    // Discard the list of results that could not be read. A missing result that matters is already listed as an
+    // obstacle. Any other missing result only means that the output does not name all affected groups.
     cluster.missing().take();
 
     let can_stop = obstacles.is_empty();

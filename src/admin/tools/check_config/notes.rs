@@ -38,8 +38,8 @@ pub fn of_replication_factors(config: &NodeConfig) -> Vec<Note> {
     }
     let is_one = |key: &str| config.settings().get(key).is_some_and(|value| value.trim() == "1");
     let mut keys = Vec::from_iter(InternalTopic::REPLICATION_FACTOR_KEYS.into_iter().filter(|key| is_one(key)));
-    // `default.replication.factor` is also 1 if it is not set. That matters only on a controller, because a broker that
-    // does not set the key leaves the choice to the controller.
+    // If `default.replication.factor` is not set, it defaults to 1. Warn of that default only on a controller, because
+    // a broker that does not set the key uses the controller's value.
     if is_one(DEFAULT) || (config.is_controller && config.topics.default_replication_factor == 1) {
         keys.push(DEFAULT);
     }

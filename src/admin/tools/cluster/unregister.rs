@@ -53,8 +53,9 @@ async fn try_unregister(cluster: &mut Cluster, args: &UnregisterArgs) -> Result<
     }
 }
 
-/// Waits until the controller has fenced the broker. Fails if the broker accepts a connection. A failed connection does
-/// not prove that the broker has stopped, because it may still serve clients on another network.
+/// Makes sure that a broker has stopped. Fails if the broker accepts a connection. Otherwise waits, up to the timeout,
+/// until the controller has fenced it, because a broker that we cannot reach may still serve clients on another
+/// network.
 async fn ensure_stopped(cluster: &mut Cluster, id: i32) -> Result<(), ToolError> {
     let retries = cluster.patience.start_retries();
     while cluster.broker_ids().await?.contains(&id) {

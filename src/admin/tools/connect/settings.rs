@@ -62,8 +62,8 @@ pub fn read(options: &Options, variables: Variables<'_>) -> Result<Target, ToolE
         )));
     }
     let mut from_file = file.as_deref().map(input::properties).transpose()?.unwrap_or_default();
-    // Under `ottla run`, KAFKA_BOOTSTRAP_SERVERS takes precedence over `bootstrap.servers` in the generated client
-    // file, because a test may point the variable at a single node, or at a proxy.
+    // `ottla run` gives its child process both a client file and KAFKA_BOOTSTRAP_SERVERS. Let the variable override the
+    // file's `bootstrap.servers`, because a test may point the variable at a single node, or at a proxy.
     if run_file.is_some() && variable(SERVERS_VARIABLE).is_some() {
         from_file.retain(|(key, _)| key != BOOTSTRAP_SERVERS);
     }

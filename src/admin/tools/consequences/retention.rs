@@ -94,8 +94,9 @@ struct Defaults {
 }
 
 impl Defaults {
-    /// Reads the defaults from a broker that is being changed, or else from the bootstrap broker. The synonyms in a
-    /// topic's own description are not enough, because they lack `log.retention.hours`.
+    /// Reads the brokers' default retention settings. Asks the broker whose config is being changed, if there is one,
+    /// and otherwise the bootstrap broker. The synonyms that DescribeConfigs lists for a topic are not enough, because
+    /// they lack `log.retention.hours`.
     async fn read(cluster: &mut Cluster, changes: &Changes<'_>) -> Result<Self, ToolError> {
         let named = changes.keys().find(|it| it.kind == ResourceType::Broker && !it.name.is_empty());
         let broker = match named {
@@ -105,8 +106,8 @@ impl Defaults {
         let described = configs::describe_all(cluster, &[broker], Some(&Vec::from_iter(default_keys()))).await?;
         let mut defaults = Self::default();
         for synonym in described.iter().flatten().flat_map(|config| &config.synonyms) {
-            // A value that is set on one particular broker does not apply to the other brokers. So use it only if the
-            // change is to that broker.
+            // A value that is set on one particular broker does not apply to the other brokers. So use such a value
+            // only if the command changes that broker's config.
             let applies = synonym.source != OF_BROKER || named.is_some();
             if applies && let Some(value) = &synonym.value {
                 defaults.values.entry(synonym.name.to_string()).or_default().insert(synonym.source, value.to_string());

@@ -76,8 +76,8 @@ impl RecordDecoder {
             Err(Undecoded::Schema(_, SchemaError::NoRegistry)) if !is_search => return None,
             Err(Undecoded::Schema(_, SchemaError::NoRegistry)) => "it seems to need --schema-registry".to_owned(),
             Err(error) => {
-                // A missing schema in the built-in registry is not a failure: the user has not asked for that registry,
-                // and the bytes may only look like a schema id.
+                // If the cluster's built-in registry lacks the schema, the command does not fail. The user has not
+                // asked for that registry, and the record may only look as if it had a schema id.
                 self.has_failed |= !self.client.is_built_in() || matches!(error, Undecoded::Unfit(_));
                 error.to_string()
             }

@@ -83,8 +83,8 @@ pub struct JsonRecord<'a> {
     /// and one other type are left out.
     #[serde(skip_serializing_if = "Option::is_none")]
     value_branches: Option<BTreeMap<String, String>>,
-    // These two fields exist only for the JSON schema of the output. `write` inserts their values as text, to keep the
-    // digits of numbers and the order of fields.
+    // `decoded_key` and `decoded_value` are declared only so that they appear in the JSON schema of the output. `write`
+    // inserts their values as text, to keep the digits of numbers and the order of fields.
     /// The decoded key; present if it was decoded with a schema or with `--key-as`.
     #[serde(skip_serializing_if = "Option::is_none")]
     decoded_key: Option<serde_json::Value>,

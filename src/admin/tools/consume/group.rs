@@ -37,8 +37,9 @@ impl Consumer {
         }
     }
 
-    /// Adds an explanation to an UNSUPPORTED_VERSION error. The unsupported request can only be the group's heartbeat,
-    /// because a broker that supports the heartbeat also supports all other requests of a consumer.
+    /// Replaces an UNSUPPORTED_VERSION error with one that says which brokers `--group` or `--share` needs. This error
+    /// always means that the broker lacks the group's heartbeat API, because a broker that has that API also supports
+    /// all other requests of a consumer.
     fn explain(&self, error: ToolError) -> ToolError {
         if !error.is(ErrorCode::UnsupportedVersion) {
             return error;

@@ -108,7 +108,8 @@ pub struct FoundRecord {
     pub value_bytes: usize,
     /// The headers, at most `Search::max_headers` of them.
     pub headers: Vec<FoundHeader>,
-    /// The headers that name the schemas of the key and of the value, even if they are not among `headers`.
+    /// The values of the record headers that identify the key's schema and the value's schema. They are kept here even
+    /// if `headers` is cut short.
     pub schema_headers: [Option<Bytes>; 2],
     /// The number of all its headers.
     pub header_count: usize,
@@ -163,13 +164,14 @@ pub async fn search<T>(
     let selected = selection::select(&mut cluster, std::slice::from_ref(&search.partitions)).await?;
     let Bounds { starts, origins, ends } = bounds(&mut cluster, search, &selected).await?;
     let _turn = turn.await?;
-    // If the fetcher gave up on a partition, the partition would look as if it had been read. So let it keep trying;
-    // the deadline limits the wait.
+    // Do not let the fetcher give up on a partition that does not respond, because the search would then take that
+    // partition for read. The search's deadline limits the wait.
     cluster.require_complete_results();
     let limits = if search.is_forward { &ends } else { &starts };
     let mut sieve = Sieve::new(search);
-    // Start with a small range of offsets (the window). Only ranges that were read completely count as progress. If a
-    // slow search timed out within its first range, the next page would start at the same offsets again.
+    // Start with a small range of offsets (the window), so that even a slow search completes at least one range before
+    // it times out. Only complete ranges count as progress, so otherwise the next page would start at the same offsets
+    // again.
     let mut window = search.limit.min(FIRST_WINDOW) as i64;
     let deadline = monotonic().plus(search.timeout);
     let mut matches = Matches::new(search.limit, search.is_forward);
@@ -229,14 +231,14 @@ pub async fn search<T>(
 
     let (lower, upper) = if search.is_forward { (&origins, &reached) } else { (&reached, &origins) };
     found.unavailable = selected.iter().filter(|it| !ends.contains_key(it)).map(|it| it.partition.0).collect();
-    // The cursors keep the starting offset of a partition that is unavailable, so that a later page shows its records
-    // once the partition is back.
+    // For an unavailable partition, the cursors for the next pages keep the offset at which this search was to start.
+    // So a later page shows the partition's records once the partition is back.
     let cursor = |offsets: &Offsets, if_unknown: i64| {
         let kept = found.unavailable.iter().map(|partition| (*partition, search.place_of(*partition, if_unknown)));
         offsets.iter().map(|(it, offset)| (it.partition.0, *offset)).chain(kept).collect()
     };
-    // If an unavailable partition's starting offset is unknown, let both the older and the newer page cover the whole
-    // partition. A repeated record is better than a missed one.
+    // For an unavailable partition, we may not know at which offset this search was to start. Then let both the older
+    // and the newer page cover the whole partition. A repeated record is better than a missed one.
     let (older, newer) = ((*lower != starts).then(|| cursor(lower, i64::MAX)), cursor(upper, 0));
     (found.older, found.newer) = (older, newer);
     found.has_newer = *upper != ends;

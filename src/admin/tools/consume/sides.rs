@@ -75,7 +75,8 @@ impl Decoders {
         detail: Detail,
         schema: impl FnOnce(SchemaId) -> Lookup,
     ) -> Result<Option<Decoded>, Undecoded> {
-        // A key that is a plain 64-bit number usually starts with a zero byte, just like a key with a schema id.
+        // A key with a schema id starts with a zero byte, but so do most keys that are plain 64-bit numbers. So an
+        // unknown schema is no error for a key of 8 bytes.
         let may_be_number = side == Side::Key && stored.bytes.len() == 8 && stored.header.is_none();
         match self.of(side).decode(stored, max_bytes, detail, schema) {
             Err(Undecoded::Schema(_, SchemaError::Unknown | SchemaError::NoRegistry)) if may_be_number => Ok(None),

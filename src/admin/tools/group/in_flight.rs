@@ -110,8 +110,9 @@ pub async fn in_flight(cluster: &mut Cluster, group: &DescribedGroup) -> Result<
         cluster.missing().add_entries(format!("the records in flight on broker {id}"), &reason);
         is_complete = false;
     }
-    // A leader loads a share partition's state, including the records that await redelivery, only when a member fetches
-    // from it. So if no leader has reported a partition that has lag, the result may be incomplete.
+    // A leader reports a share partition's records, including those that await redelivery, only if it has loaded the
+    // share partition. It does so only when a member fetches. So if a partition has lag and no leader has reported it,
+    // the result may be incomplete.
     let covered = all.partitions.collect_set();
     for offset in group.offsets.iter().filter(|offset| offset.lag != Some(0)) {
         is_complete &= covered.contains(&TopicPartition::new(offset.topic.as_str(), offset.partition).to_string());

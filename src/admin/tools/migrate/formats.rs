@@ -23,8 +23,8 @@ use crate::partition::state::PartitionState;
 /// In all formats, the magic byte follows the offset, the length and four more bytes.
 const MAGIC_AT: usize = 16;
 /// The passes that fetch each partition's first batch, as (partitions per request, fetch size per partition). Each pass
-/// asks only for the partitions that have returned nothing so far. One pass is not enough: if batches exceed the fetch
-/// size or are in remote storage, a broker returns such a batch for only one partition per request.
+/// asks only for the partitions that have returned nothing so far. Several passes are needed, because a response has at
+/// most one batch that exceeds the fetch size or comes from remote storage.
 const PASSES: [(usize, i32); 3] = [(500, 17 << 10), (16, 1 << 20), (1, 1)];
 const ADVICE: &str = "which Ottla does not read: see \"Old message formats\" in docs/migrate.md";
 

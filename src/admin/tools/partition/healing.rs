@@ -30,8 +30,8 @@ struct Healing {
 }
 
 impl Healing {
-    /// Asks the controller to how many replicas it grows the internal topics, and on which brokers. Apache Kafka and
-    /// earlier releases of Ottla do not report that, so with them no move is refused.
+    /// Asks the controller how many replicas it wants for each internal topic, and which brokers can take them. Apache
+    /// Kafka and earlier releases of Ottla do not report that. The result is then empty, so the tool refuses no move.
     async fn read(cluster: &mut Cluster, hosts: &Hosts) -> Self {
         let request = ListPartitionReassignmentsRequest::default()
             .with_timeout_ms(cluster.timeout_ms())
@@ -120,9 +120,9 @@ pub async fn advice_for_drain(
     Some(format!("to give the internal topics fewer replicas, {ways_out}; then run `{lower}`"))
 }
 
-/// Returns advice on the two ways to keep the controller from growing `topics` beyond `count` replicas: cordon the
-/// `leaving` brokers, or lower the replication factor settings. `leaving` is empty if the plan does not show which
-/// brokers leave.
+/// The controller adds replicas to internal topics by itself. Returns advice on the two ways to keep `topics` at
+/// `count` replicas: cordon the `leaving` brokers, or lower the replication factor settings. `leaving` is empty if the
+/// plan does not show which brokers leave.
 fn ways_out(cluster: &Cluster, topics: &BTreeSet<InternalTopic>, count: usize, leaving: &BTreeSet<i32>) -> String {
     let mut brokers = String::from_iter(leaving.iter().map(|id| format!("--broker {id} ")));
     if brokers.is_empty() {

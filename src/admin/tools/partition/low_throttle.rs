@@ -63,8 +63,8 @@ pub async fn low_throttle(cluster: &mut Cluster, partitions: &[PartitionState]) 
     let responsive = Vec::from_iter(traffic.brokers.keys().copied());
     let limits = throttle::limits(cluster, &responsive).await.ok()?;
     let message = shortfall(&used(&throttled, &traffic), &|id, side| limits.get(&id)?[side])?;
-    // The suggested command throttles all moves, and the partitions that other tools have throttled stay throttled.
-    // Both share one rate, so the suggested rate must be enough for both.
+    // The command that we suggest throttles all moves in progress. Partitions that other tools have throttled stay
+    // throttled too, and count against the same rate. So the suggested rate must be enough for both sets of partitions.
     let mut moves = throttle::copies(&[], &all);
     moves.extend(throttled.into_iter().filter(|it| it.added().next().is_none()));
     let command = command_line(cluster, &format!("partition move --throttle {}", enough(&used(&moves, &traffic))));
@@ -83,8 +83,9 @@ fn used(moves: &[Move], traffic: &Traffic) -> ByBroker {
         for id in planned.added() {
             used.entry(id).or_default()[1] += written;
         }
-        // A partition stays throttled until all moves have finished, even if its own move is done. So if the move makes
-        // one of the old replicas the leader, count the partition's traffic on that broker too.
+        // A partition stays throttled until all moves have finished, even if its own move is done. By then it may have
+        // a new leader, whose throttle its replication uses up. So if the move makes one of the old replicas the
+        // leader, count the partition's traffic on that broker too.
         if let Some(next) = planned.to.first().filter(|id| **id != measured.leader && planned.from.contains(id)) {
             used.entry(*next).or_default()[0] += written * (planned.to.len() as i64 - 1);
         }

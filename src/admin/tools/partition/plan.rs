@@ -47,8 +47,9 @@ impl Obstacle {
             return Some(Self::Unregistered(*id));
         }
         let down = to.iter().find(|id| hosts.is_down(**id) && !partition.isr.contains(id))?;
-        // Find out whether the move reduces the number of replicas. If it adds no new replica, it continues an earlier
-        // move, so compare it with the replicas from before that earlier move.
+        // A move to fewer replicas cannot complete while a replica that stays is down, so compare the replica counts.
+        // If this move adds no new replica, it may continue a reassignment in progress. In that case compare it with
+        // the replicas from before that reassignment.
         let adds = to.iter().any(|id| !partition.replicas.contains(id));
         let before = if adds { partition.replicas.len() } else { partition.original().len() };
         (to.len() < before).then_some(Self::WaitsFor(*down))

@@ -73,8 +73,8 @@ pub async fn run(cluster: &mut Cluster, args: &MoveArgs) -> Result<Report, ToolE
         for id in planned.to.iter().filter(|id| !planned.from.contains(id)) {
             match hosts.why_closed(*id) {
                 None => {}
-                // A cordoned broker takes no new replica, but the reassignment in progress may already have put the
-                // replica there. Only the controller knows, so let the controller decide.
+                // A cordoned broker takes no new replica. But the reassignment in progress may already have put this
+                // replica on that broker. Only the controller knows whether it has, so let the controller decide.
                 Some(Closed::Cordoned) if planned.is_reassigning => {}
                 Some(why) => return Err(ToolError::Usage(format!("broker {id} {why}"))),
             }

@@ -97,7 +97,8 @@ pub async fn read_for_display(
     Ok(partitions)
 }
 
-/// Works like [`add_reassignments`], but only records that they are missing if the controller cannot list them.
+/// Works like [`add_reassignments`], but does not fail if the controller cannot list the reassignments. Instead it
+/// notes them in the cluster's list of missing results.
 ///
 /// # Errors
 /// The client is not authorized to describe the cluster.

@@ -37,8 +37,8 @@ const SET_ON_BROKER: i8 = 2;
 pub struct PreviousRates(BTreeMap<i32, Configs>);
 
 impl PreviousRates {
-    /// Tells the user how to restore the brokers' own throttle rates, which the move has replaced. `is_left` is true if
-    /// this command ends before it can restore them.
+    /// Tells the user how to restore the throttle rates that the brokers had before the move replaced them. `is_left`
+    /// is true if this command will end before the move does, and so cannot restore the rates itself.
     pub fn note(&self, cluster: &Cluster, is_left: bool) {
         let when = if is_left { "after the move" } else { "if this command is interrupted" };
         for (id, rates) in self.0.iter().filter(|(_, rates)| !rates.is_empty()) {

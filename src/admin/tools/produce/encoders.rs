@@ -68,8 +68,8 @@ impl SubjectArgs {
     }
 }
 
-/// The encoders for the key and the value, if they have a subject. Each `Once` makes sure that a warning is printed
-/// only once.
+/// The encoders for the key and for the value. Each exists only if the user has named a registry subject for it. Each
+/// `Once` keeps a warning from being repeated.
 #[derive(Debug, Default)]
 pub struct Encoders {
     sides: Vec<(Side, Encoder, Once)>,

@@ -18,8 +18,8 @@ pub(super) async fn on_topics(cluster: &mut Cluster, rule: &TopicRule) -> Result
     topics.retain(|topic| rule.covers(leaders::name(topic).as_ref()));
     let resources = Vec::from_iter(topics.iter().map(|topic| Resource::topic(leaders::name(topic).as_ref())));
     let described = configs::describe_visible(cluster, &resources, None).await?;
-    // `TopicState` needs a node's configuration for the defaults. The described configs already include every default,
-    // so any node's configuration will do.
+    // `TopicState` takes a node's configuration, to look up the defaults of keys that a topic does not set. The
+    // response to DescribeConfigs already includes those defaults, so any node's configuration will do.
     let node = NodeConfig::from_settings(preset::single_node()).map_err(|error| ToolError::Usage(error.plain()))?;
     let mut warnings = Vec::new();
     for ((topic, resource), entries) in topics.iter().zip(&resources).zip(described) {

@@ -57,8 +57,8 @@ pub async fn find(
         !known.contains_key(&(producer.producer_id, partition))
     });
     if !is_complete && !open.is_empty() {
-        // Report none of them. A coordinator that has not responded may be about to commit one, and aborting that
-        // transaction would break its atomicity.
+        // Report none of the open transactions as hanging. A coordinator that has not responded may be about to commit
+        // one of them. If the user aborted that transaction, it would lose its atomicity.
         let what = match open.len() {
             1 => "whether 1 old transaction is hanging".to_owned(),
             count => format!("whether {count} old transactions are hanging"),

@@ -23,8 +23,9 @@ const NEVER: u64 = u64::MAX;
 
 #[derive(Clone, Debug, Default, PartialEq, Hash, Serialize, Deserialize)]
 pub struct History {
-    /// The hashes of the files that nodes have applied at their start, oldest first. This must stay the first field,
-    /// because brokers compare the start of the JSON text with [`config::APPLIED_ONLY_BY_HAND`].
+    /// The hashes of the files that nodes have applied at their start, oldest first. This must stay the first field: a
+    /// broker finds out whether the list is empty by comparing the start of the JSON text with
+    /// [`config::APPLIED_ONLY_BY_HAND`].
     versions: Vec<u64>,
     /// For each key, the value that a file has said last.
     values: BTreeMap<u64, u64>,
@@ -38,8 +39,8 @@ pub struct History {
 
 #[derive(Clone, Debug, Default, PartialEq, Hash, Serialize, Deserialize)]
 struct Past {
-    /// The last value that a file has actually set in the cluster. Present only if the newest file's value differs from
-    /// it, because that value was not applied.
+    /// The last value from a file that was actually applied to the cluster. Present only if a newer file has a
+    /// different value, which was not applied.
     #[serde(skip_serializing_if = "Option::is_none")]
     set: Option<u64>,
     /// The value that a manual run of `ottla apply` has replaced. It is remembered for as long as the files that nodes
@@ -166,10 +167,11 @@ impl History {
     }
 
     /// Records that a command such as `ottla config set` has replaced or removed the value `old`. The command's new
-    /// value is not recorded as coming from a file, so later starts still recognize it as an operator's choice.
+    /// value is not recorded. So a later run of `ottla apply --state` sees that no file has set that value, and treats
+    /// it as an operator's choice.
     pub fn replace_by_command(&mut self, key: u64, old: u64) {
-        // If `old` is the newest value from a file, there is nothing to record: a file with that value already counts
-        // as unedited.
+        // `old` is recorded so that a file that contains it does not count as edited. If `old` is already the newest
+        // value from a file, that holds anyway.
         if self.last_said(key) == Some(old) {
             return;
         }

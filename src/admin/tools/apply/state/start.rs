@@ -46,14 +46,14 @@ use crate::configs::{Configs, Resource};
 /// Whether a value of the file is an edit, and whether the cluster has seen it before.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Edit {
-    /// The value is not an edit. It was already in the file that this node applied last, or it is the newest value from
-    /// any file, or the whole file is known to be outdated.
+    /// The value does not count as an edit of the file, for one of these reasons: this node's previous file had it too,
+    /// it is already the newest value from any node's file, or the whole file is known to be outdated.
     None,
     /// A file has said the value before. This node may only be late in getting that file.
     Repeated,
-    /// A deliberate return to an earlier value, as when a file goes from 7 days to 1 day and back to 7. It is
-    /// recognized by two facts: this node's previous file had the newest value, and no file has had the earlier value
-    /// since this node last started.
+    /// A deliberate return to an earlier value, as when the file's retention goes from 7 days to 1 day and back to 7.
+    /// It is recognized by two facts: this node's previous file had the newest value (1 day), and no file has had the
+    /// earlier value (7 days) since this node last started.
     Rollback,
     /// No file has said the value before.
     First,
@@ -102,12 +102,14 @@ pub struct Start {
     history: History,
     /// The cluster's history, if `history` is this node's own. Otherwise empty.
     by_others: History,
-    /// True if all earlier starts are on record. False if this node has no record of its own last start, so that its
-    /// file may be of any age. Also false if other nodes may have applied files without recording them.
+    /// True if we know which files were applied at all earlier starts of nodes. False if this node has no record of its
+    /// own last start, because its file may then be of any age. Also false if other nodes may have applied files
+    /// without recording them.
     knows_all_starts: bool,
     is_older_version: bool,
-    /// True if this file has been applied before, and a newer file has been applied since. False if this node itself
-    /// applied that newest file last, because going back from it is a deliberate rollback.
+    /// True if this file is old: it has been applied before, and a newer file has been applied since. The exception is
+    /// a node that applied the newest file at its own last start. For that node, a return to an old file is a
+    /// deliberate rollback, so this is false.
     is_outdated: bool,
     /// The keys whose values are not applied.
     held: BTreeSet<u64>,
@@ -179,9 +181,9 @@ impl Start {
             return Edit::None;
         }
         let was_up_to_date = self.was_up_to_date(entry, key);
-        // Nodes may apply different files, each with its own topics. Another node's file may then be the newest, which
-        // makes this file look outdated. So if this node had the key's newest value, still treat a change of that value
-        // as an edit.
+        // `is_outdated` can mislead if the nodes apply different files, each with its own topics. When another node's
+        // file is the newest, this file looks outdated. So if this node's previous file had the key's newest value, a
+        // change of that value counts as an edit anyway.
         let leaves_newest_value = own.is_some() && was_up_to_date;
         if self.is_outdated && !leaves_newest_value {
             return Edit::None;
@@ -234,9 +236,9 @@ impl Start {
         wanted
     }
 
-    /// Returns the edits of retention settings whose approval depends on what they would delete. The caller must find
-    /// out their [`Loss`] before it calls [`Start::hold_configs`]. Returns none if the edits are allowed no matter what
-    /// they delete.
+    /// Returns the edits of retention settings for which the caller must forecast which records they would delete. The
+    /// caller passes the result to [`Start::hold_configs`], as a [`Loss`]. Returns no edits if they may be applied
+    /// whatever they delete.
     pub fn edits_to_forecast(&self, resource: &Resource, present: &OwnConfigs) -> Configs {
         let edits = self.edits_of_retention(resource, present);
         let is_safe = edits.iter().all(|(key, new)| self.may_change_retention(resource, key, new, present, Loss::Now));
@@ -266,9 +268,9 @@ impl Start {
         if !is_new || !is_untouched {
             return false;
         }
-        // If some starts are not on record, the edit may look new although it was applied before and then reverted.
-        // Allow it anyway if the key has no value yet, and no records would be deleted now. That is the case for a
-        // topic that a client has created just before the node's first start.
+        // If we do not know all the files that were applied earlier, the edit may look new although it was applied
+        // before and then reverted. Allow it anyway if the key has no value yet, and no records would be deleted now.
+        // An example is a topic that a client has created just before the node's first start.
         self.knows_all_starts || (old.is_none() && loss != Loss::Now)
     }
 
@@ -307,7 +309,8 @@ impl Start {
     }
 
     /// Decides whether to add an ACL that is in the file but not in the cluster. Returns the reason to leave it out, or
-    /// `None` to add it. An edit may bring back a deny ACL that was removed, because that exposes nothing.
+    /// `None` to add it. An allow ACL that someone has removed is not added again. A deny ACL may be, if an edit puts
+    /// it back into the file, because a deny ACL grants no access.
     pub fn hold_acl(&self, entry: &str, denies: bool) -> Option<Reason> {
         match self.edit(entry, "") {
             Edit::None => Some(Reason::NotEdited),
@@ -329,8 +332,8 @@ impl Start {
         Some(Reason::MayWeaken)
     }
 
-    /// Returns the node's state and the history as they are once the file is applied. `topic_ids` includes the ids of
-    /// the topics that this run has created.
+    /// Returns this node's new state and the new history, to be stored once the file is applied. `topic_ids` includes
+    /// the ids of the topics that this run has created.
     pub fn finish(self, topic_ids: BTreeMap<String, String>) -> (State, History) {
         let mut history = self.history.clone();
         let mut state = self.file.clone();
@@ -362,9 +365,9 @@ impl Start {
         } else {
             history.set(id, value);
         }
-        // This node may have received its file late. Its next file would then go back to the value that was the newest
-        // before this start, which an operator has overridden since. That must not count as a deliberate rollback, or
-        // it could undo the operator's change.
+        // Keep a node that receives its files late from undoing an operator's change. Suppose that the newest file says
+        // 1 day, an operator has since set 30 days, and this node starts with an older file. When the node later gets
+        // the newest file, the return to 1 day would look like a deliberate rollback. Forbid that rollback.
         if self.overridden.contains(&id)
             && !(self.was_up_to_date(entry, key) && self.edit(entry, key).is_new())
             && let Some(overridden) = self.history.last_said(id)

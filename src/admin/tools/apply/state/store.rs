@@ -74,8 +74,8 @@ pub async fn record(cluster: &mut Cluster, store: Option<Store<'_>>, file: &File
         return;
     }
     let mut applied = State::of(file);
-    // Ignore a failure. If the ids of new topics are missing, a later start merely concludes that no file has set those
-    // topics' values.
+    // Ignore a failure to read the topic ids. Without the id of a new topic, a later run merely concludes that the
+    // topic's values did not come from a file.
     let _ = applied.read_topic_ids(cluster).await;
     for undone in outcomes.iter().filter(|outcome| !outcome.is_done()) {
         applied.entries.remove(&outcome::describe(&undone.step).1);
@@ -99,8 +99,8 @@ pub async fn record(cluster: &mut Cluster, store: Option<Store<'_>>, file: &File
     }
 }
 
-/// Adds the applied values to the cluster's history. The file is not recorded as the newest version, because it may be
-/// a different file from the one that the nodes apply at their start.
+/// Adds the applied values to the history of applied files that is stored in the cluster. Does not record the file as
+/// the newest one, because the nodes may apply a different file at their start.
 async fn record_values(cluster: &mut Cluster, applied: &State, outcomes: &[Outcome]) -> Result<(), ToolError> {
     let before = shared::read(cluster).await?;
     let mut history = before.clone();

@@ -62,9 +62,9 @@ impl Voters {
         self.lost_majority(stopping).or_else(|| self.lost_candidate(stopping))
     }
 
-    /// Keeps a rolling restart from leaving only voters that cannot be elected, because they run without
-    /// `controller.quorum.voters`. While such a voter exists, no other voter may stop. The misconfigured voters
-    /// themselves may stop, so that they can be corrected.
+    /// Returns an obstacle if a rolling restart could leave no voter that can be elected. A voter that runs without
+    /// `controller.quorum.voters` cannot be elected. While such a voter exists, no correctly configured voter may stop.
+    /// The misconfigured voters themselves may stop, so that they can be corrected.
     fn lost_candidate(&self, stopping: &BTreeSet<i32>) -> Option<Obstacle> {
         let stops_candidate = stopping.iter().any(|id| self.voters.contains(id) && !self.unelectable.contains(id));
         if self.unelectable.is_empty() || !stops_candidate {

@@ -16,8 +16,8 @@ use crate::report::counted;
 
 const OFFSETS_REPLICAS: &str = "offsets.topic.replication.factor";
 
-/// Asks the leader of each partition where its records begin. Returns the partitions that are served, and the problems
-/// of the others.
+/// Probes each partition by asking its leader for the earliest offset. Returns the partitions for which that succeeds,
+/// and problems for those for which it fails.
 pub async fn leaders(
     cluster: &mut Cluster,
     partitions: &[TopicPartition],
@@ -53,8 +53,8 @@ pub async fn offsets_topic(
         return Ok(None);
     }
     let brokers = Vec::from_iter(reachable.iter().copied().map(Resource::broker));
-    // If the user may not read the settings, report nothing here. The brokers report the problem themselves once a
-    // consumer has tried to use a group.
+    // If the user may not read the brokers' settings, report no problem. If the topic cannot be created, the brokers
+    // report that themselves once a consumer has tried to use a group.
     let settings = configs::describe_each(cluster, &brokers, Some(&[OFFSETS_REPLICAS])).await?.into_iter().flatten();
     let needed = settings.filter_map(|entries| configs::values(entries).get(OFFSETS_REPLICAS)?.parse::<usize>().ok());
     let Some(needed) = needed.min().filter(|needed| *needed > running) else { return Ok(None) };

@@ -89,8 +89,8 @@ fn too_few_replicas(
 }
 
 /// Returns true for an internal topic that still has `min.insync.replicas=1` from when it had a single replica,
-/// although it has gained replicas since. `__consumer_offsets` is exempt: it has no value of its own, and follows the
-/// cluster's default like the users' topics.
+/// although it has gained replicas since. `__consumer_offsets` is exempt, because it does not set `min.insync.replicas`
+/// itself. Like the users' topics, it follows the cluster's default.
 fn has_low_min_isr(topic: InternalTopic, partitions: &[PartitionState], configs: &Configs) -> bool {
     let is_replicated = |it: &PartitionState| it.replicas.len() >= InternalTopic::REPLICAS && !it.is_reassigning();
     topic != InternalTopic::Offsets

@@ -20,8 +20,8 @@ pub struct Matches {
     kept: BTreeMap<i32, BTreeMap<i64, FoundRecord>>,
     count: usize,
     bytes: usize,
-    /// For each partition, where the page was cut off because it was full: the distance (see `sign`) of the first match
-    /// that did not fit. That match and those beyond it are left for the next page.
+    /// For each partition, the position of the first match that did not fit on the page. That match and those beyond it
+    /// are left for the next page. A position is an offset multiplied by `sign`.
     dropped: BTreeMap<i32, i64>,
 }
 

@@ -24,8 +24,8 @@ use crate::partition::plan::Brokers;
 const HOT: i64 = 125;
 /// No broker is hot below this many bytes per second.
 const QUIET: i64 = 16 << 10;
-/// The gain that a plan needs to be accepted: an overloaded broker's old rate must exceed this percentage of its new
-/// rate.
+/// How much a plan must relieve an overloaded broker to be accepted, as the old rate in percent of the new rate. For
+/// example, a rate of 130 MB/s must fall below 100 MB/s.
 const MIN_GAIN: i64 = 130;
 /// If that gain takes copies of replicas, the broker's rate must also be above this percentage of the mean.
 const HOT_FOR_COPIES: i64 = 150;
@@ -148,8 +148,8 @@ impl<'a> Search<'a> {
         has_moved
     }
 
-    /// Gives partitions away until the rate of `from` is down to `goal`, without taking another broker above `ceiling`.
-    /// Returns the partitions that were given away.
+    /// Moves leaderships from the broker `from` to other brokers, until its traffic rate is down to `goal`. No move
+    /// raises another broker's rate above `ceiling`. Returns the partitions whose leader has changed.
     fn shed(&mut self, from: i32, goal: i64, ceiling: i64, means: Means) -> Vec<usize> {
         let mut moved = Vec::new();
         for index in self.offers(from, means) {

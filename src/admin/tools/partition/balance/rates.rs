@@ -77,8 +77,8 @@ fn young_brokers(traffic: &Traffic) -> BTreeSet<i32> {
     young_rates.into_keys().collect_set()
 }
 
-/// Returns the new replicas of each partition, or `None` for a partition that stays as it is. Only the brokers in
-/// `rooms` take part; its values are the bytes that may be copied to each.
+/// Returns the new replicas of each partition, or `None` for a partition that stays as it is. `rooms` lists the brokers
+/// that take part in the balancing, each with the number of bytes that may be copied to it.
 pub fn targets(
     states: &[PartitionState],
     sizes: &[i64],

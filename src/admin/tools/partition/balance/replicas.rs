@@ -73,9 +73,9 @@ impl<'a> Placement<'a> {
         }
     }
 
-    /// Returns the best size for a replica that moves from `from` to `to`. With replicas of that size, the brokers
-    /// reach the average disk use just when they reach the average number of replicas. If the two brokers need
-    /// different sizes, returns the smaller, because less has to be copied.
+    /// Returns the best size for a replica that moves from `from` to `to`. For example, if `from` has 4 replicas and 20
+    /// GB more than the average, it should give away replicas of 5 GB, which evens out both. The size that `to` should
+    /// receive is computed likewise. Returns the smaller of the two sizes, because less has to be copied.
     fn ideal_size(&self, from: i32, to: i32) -> i64 {
         // Replicas may be unable to leave their rack, and the rack's brokers then cannot reach the cluster's average.
         // So a move within a rack aims for the rack's average.
@@ -173,8 +173,9 @@ impl<'a> Placement<'a> {
         if surplus(index) > 0 {
             return Some(index);
         }
-        // None of the partitions of about this size is of a topic that `from` has more of than `to`. Moving one would
-        // spread its topic less evenly, so also consider some partitions of other sizes.
+        // We want a partition of a topic of which `from` has more replicas than `to`, because any other move would
+        // spread its topic less evenly. None was found near the ideal size, so also consider some partitions of other
+        // sizes.
         let by_rank = &self.held(from).by_rank;
         let start = (shuffled(self.held(to).partitions.len()), 0);
         let drawn = by_rank.range(start..).chain(by_rank.range(..start)).take(2 * CANDIDATES);
@@ -186,8 +187,9 @@ impl<'a> Placement<'a> {
     /// Returns the size and index of up to `count` partitions on either side of `size` that may move.
     fn around(&self, from: i32, to: i32, size: i64, count: usize) -> impl Iterator<Item = (i64, usize)> {
         let held = &self.held(from).partitions;
-        // Among partitions of equal size, start the search at a different position each time. From a fixed position,
-        // each search would first have to skip all the partitions that `to` already has.
+        // Among partitions of equal size, start the search at a different position each time. The partitions that `to`
+        // already has cannot move there, and a search from a fixed position would have to skip them all again and
+        // again.
         let start = (size, shuffled(self.held(to).partitions.len()), 0);
         let may_move =
             move |(size, _, index): &(i64, u32, usize)| self.may_move(*index, from, to).then_some((*size, *index));

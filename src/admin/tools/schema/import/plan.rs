@@ -88,9 +88,9 @@ impl<'a> Plan<'a> {
             let (wanted, current) = (of_file(scope), registry.settings(scope).await?);
             let Settings { mut config, mut mode } = wanted.beyond(&current);
             if scope == DEFAULT_CONTEXT && file.settings.contains_key(GLOBAL_CONTEXT) {
-                // The default context may seem to have the wanted values only because it inherits them from the global
-                // context. If the import changes the global values, the inherited ones would change too, so set them
-                // explicitly.
+                // The default context inherits its settings from the global context, and may have the wanted values
+                // only for that reason. If the import changes the global values, the default context would lose the
+                // wanted ones. So in that case, set them explicitly on the default context.
                 let changed = of_file(GLOBAL_CONTEXT).beyond(&registry.settings(GLOBAL_CONTEXT).await?);
                 config = config.or(changed.config.and(wanted.config));
                 mode = mode.or(changed.mode.and(wanted.mode.clone()));
