@@ -32,8 +32,8 @@ pub struct CommittedOffset {
     pub expires_at: Option<Timestamp>,
     /// The topic id; zero if it was unknown at commit time.
     pub topic_id: TopicId,
-    /// True if a mirror has copied this offset from another cluster. A mirror may move an offset backwards only if this
-    /// is true.
+    /// True if a mirror has copied this offset from another cluster. A mirror may replace such an offset with a lower
+    /// one, but it never moves any other offset backwards.
     pub is_copy: bool,
     /// The position of this commit among all replayed commits. Of two commits for a partition, the later one wins.
     sequence: u64,

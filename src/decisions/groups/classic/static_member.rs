@@ -53,9 +53,8 @@ impl ClassicGroup {
                     joined.skip_assignment = self.is_leader(&new);
                 } else {
                     // The client does not support `skip_assignment`, so it would compute a new assignment if it saw
-                    // itself as the leader. To prevent that, name as the leader the member id that the leader had
-                    // before this call. The client has just been given a new member id, so it does not see itself as
-                    // the leader, even if it is.
+                    // itself as the leader. To prevent that, report the leader's member id from before this request. If
+                    // this client is the leader, that is its old id, so it does not recognize itself.
                     joined = JoinGroupResult { leader, members: vec![], ..joined };
                 }
                 ctx.respond(to, joined);

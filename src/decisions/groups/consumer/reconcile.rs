@@ -118,8 +118,8 @@ fn next(member: &Member, input: &ReconcileInput<'_>) -> Member {
             if kept.get(topic).is_some_and(|kept| kept.contains_key(partition)) {
                 continue;
             }
-            // Assign the partition only if no other member owns it. A partition that this member was revoking still
-            // counts as owned in `is_owned`. But its owner is this member, so the member may get it back.
+            // Assign the partition only if no other member owns it. `is_owned` is also true for a partition that this
+            // member itself was revoking, but the member may get such a partition back.
             let was_revoking = member.revoking.get(topic).is_some_and(|revoking| revoking.contains_key(partition));
             if was_revoking || !(input.is_owned)(*topic, *partition) {
                 kept.entry(*topic).or_default().insert(*partition, input.epoch);

@@ -128,9 +128,9 @@ impl Groups {
             return false;
         }
         let changed = self.metadata_hash(group.topics().keys()) != group.metadata_hash;
-        // If the topics have changed, do not mark them as checked. Our caller does not bump the group epoch; it only
-        // tells a classic member to rejoin. The member's JoinGroup bumps the epoch, and has to find the same change to
-        // do so.
+        // If the topics have changed, do not mark them as checked. Our caller does not bump the group epoch, but only
+        // tells a classic member to rejoin. The epoch is bumped when that member's JoinGroup detects the change again,
+        // and it would skip the check if the topics were marked.
         if !changed {
             self.topic_checks.mark_checked(id, &self.cluster);
         }

@@ -11,8 +11,9 @@ impl Groups {
         self.cluster.configs.get(id)
     }
 
-    /// Starts the member timers that are not running yet. Called after the group is loaded. Also called after a
-    /// rejected append, because the rollback may restore members that were removed.
+    /// Starts each member's session and revocation timers, unless they are already running. Called after the group is
+    /// loaded. Also called after the log has rejected an append, because undoing those records may bring back members
+    /// that were removed.
     pub(crate) fn load_members<M: GroupMember, T>(
         &mut self,
         now: Timestamp,

@@ -87,8 +87,8 @@ fn spread(workers: Vec<&mut Worker>, partitions: &[Partition]) {
     let mut open = open.map(|(at, count)| (Reverse(count), at)).collect_set();
     for (rank, (worker, mut held)) in workers.into_iter().enumerate() {
         while held.len() < share(rank) {
-            // A member cannot get the same partition twice. So if it already holds the only partition that needs
-            // another member, it gets no more. That partition then has one member fewer than the other partitions.
+            // A member cannot get the same partition twice. If it already holds every partition that still needs a
+            // member, it gets no more. Those partitions may then end up with fewer members than the others.
             let is_new = |(_, at): &&(Reverse<usize>, usize)| sharing == 1 || !held.contains(at);
             let Some(&(Reverse(count), at)) = open.iter().find(is_new) else { break };
             open.remove(&(Reverse(count), at));

@@ -139,9 +139,9 @@ impl Groups {
         let group = draft.group.clone();
         let is_idle = !self.share_changes.is_pending(&draft.id);
         let missing = if is_idle { uninitialized(&group, &self.cluster) } else { vec![] };
-        // If the initialization of a partition is repeated, bump the group epoch, which the request carries as its
-        // state epoch. The earlier request, perhaps from an earlier coordinator, may still arrive when the partition is
-        // already in use. Its lower epoch then keeps it from resetting the partition.
+        // Bump the group epoch if the request to initialize a partition is being repeated. The request carries the
+        // group epoch as its state epoch. The earlier request, perhaps from an earlier coordinator, may still arrive
+        // when the partition is already in use. It is then refused for its lower epoch, and cannot reset the partition.
         let is_retry = missing.iter().any(|(topic, index, _)| contains(&group.partitions.initializing, *topic, *index));
         let has_unassigned = group.assignment_epoch >= group.epoch && has_unassigned(&group, &self.cluster);
         if is_retry {

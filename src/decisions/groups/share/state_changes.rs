@@ -149,10 +149,11 @@ impl Groups {
         };
         match &operation {
             StateOperation::Initialize { partitions, .. } => {
-                // A topic that is new to the group starts where `share.auto.offset.reset` says (start offset -1). Its
-                // partitions become assignable only if all of them were initialized. Otherwise the retry would take the
-                // failed partitions for ones that were added to a known topic, and would start them at offset 0. A
-                // partition with an explicit start offset succeeds or fails on its own.
+                // Decide which partitions count as initialized. A partition with an explicit start offset succeeds or
+                // fails on its own. The start offset -1 means that the topic is new to the group, and starts where
+                // `share.auto.offset.reset` says. Such a topic counts only if all its partitions have succeeded.
+                // Otherwise the retry would take the failed partitions for ones that were added to a known topic, and
+                // would start them at offset 0.
                 let is_done = |(topic, index, start): &&Start| match start.0 {
                     -1 => error_of(*topic).is_none(),
                     _ => !errors.contains_key(&(*topic, *index)),

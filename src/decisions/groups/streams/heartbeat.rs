@@ -91,9 +91,9 @@ impl Groups {
         let tasks_changed = member.assigned != before.assigned;
         let transient = self.streams.entry(&id);
         if transient.checked.is_none() {
-            // This coordinator sees the group for the first time. The previous coordinator may have been waiting for
-            // the next epoch to resend an assignment that a member had missed. That knowledge is lost, so assume that
-            // every member in an older epoch has missed its assignment.
+            // This coordinator sees the group for the first time. A member may have missed the response with its
+            // assignment, and the previous coordinator may have put off resending it until the next epoch. We cannot
+            // know which members that affects, so assume it of every member whose epoch is older than the group's.
             let rebalancing = was.members().filter(|other| other.epoch < was.epoch);
             transient.behind.extend(rebalancing.map(|other| other.id.clone()));
         }
@@ -109,8 +109,8 @@ impl Groups {
         // The first endpoints of a group have version 0.
         transient.endpoint_epoch = transient.endpoint_epoch.wrapping_add((endpoints_changed && !is_new).into());
         let (endpoint_epoch, shutdown_by) = (transient.endpoint_epoch, transient.shutdown_by.clone());
-        // A member reports the tasks that it owns after one of its heartbeats has failed. If those tasks differ from
-        // its assignment, the member has missed the response that carried the assignment.
+        // When a member's heartbeat has failed, its next heartbeat lists the tasks that it owns. If those tasks differ
+        // from its assignment, the member has missed the response that carried the assignment.
         let was_behind = transient.behind.remove(&member.id);
         let is_behind = request.owned.map_or(was_behind, |owned| !owned.iter().eq(member.assigned.keys()));
         // While a new target assignment is pending, do not resend the member's old assignment: the member would mistake

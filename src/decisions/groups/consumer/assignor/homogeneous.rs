@@ -27,9 +27,9 @@ pub(super) fn assign(spec: &GroupSpec) -> GroupAssignment {
         let mut extra = extras_left > 0;
         let mut room = quota + i64::from(extra);
         assignments.insert(id.clone(), keep_assigned(member, &mut room, &mut free));
-        // If the partitions do not divide evenly, some members get an extra one. If this member does not already own an
-        // extra partition, leave the extra one to a later member, which may already own one. Do so only if enough
-        // members follow to take all the remaining extra partitions.
+        // If the partitions do not divide evenly, some members get one more than the quota. If this member does not own
+        // that many already, pass the extra partition on to a later member, which may own that many and could then keep
+        // them all. Do so only if enough members follow to take all the remaining extra partitions.
         if room > 0 && extra && members_left > extras_left {
             room -= 1;
             extra = false;

@@ -12,8 +12,8 @@ use crate::streams::tasks::{Role, SubtopologyId, TaskId};
 /// has. For example, if a member's fair share is 2.5 tasks, its first two tasks cost 0, the third costs 1, and any
 /// further task costs 2.
 ///
-/// So a process that must give up tasks takes them from its overloaded members. Those tasks would have had to move to
-/// another member anyway.
+/// So if a process must give up tasks, it gives up those of its overloaded members. That causes no extra move, because
+/// those tasks would have had to go to another member anyway.
 const RUNNING: [Cost; 3] = [0, 1, 2];
 pub(super) const STATELESS_MOVE: Cost = 3;
 const STANDBY: Cost = 6;

@@ -37,8 +37,8 @@ pub(super) struct Wish {
 }
 
 impl Wish {
-    /// Describes a task that is already placed on `host` and cannot move. Such a task is passed to `divide` only so
-    /// that it counts towards that host's share of the tasks.
+    /// Describes a task that is already placed on `host` (a process or a member) and cannot move. Such a task is passed
+    /// to `divide` only so that it counts towards that host's share of the tasks.
     pub(super) fn settled(kind: Kind, host: usize) -> Self {
         Self { kind, copies: 1, choices: vec![(host, 0)], elsewhere: None }
     }
@@ -47,7 +47,8 @@ impl Wish {
 /// The nodes for one kind of tasks.
 struct Row {
     hosts: Vec<Node>,
-    /// The node for tasks that may go to any host. The edges in `exits` lead from it to each of `hosts`.
+    /// The node of the flow network for tasks that may go to any host (a process or a member). The edges in `exits`
+    /// lead from this node to each of `hosts`.
     anywhere: Node,
     exits: Vec<EdgeId>,
 }
@@ -78,8 +79,9 @@ pub(super) fn divide(wishes: &[Wish], weights: &[usize]) -> Vec<Vec<usize>> {
     let mut hosts = vec![Vec::new(); wishes.len()];
     for ((wish, tasks), edges) in alike.iter().zip(edges) {
         let mut chosen = edges.into_iter().flat_map(|(host, edge)| repeat_n(host, network.flow(edge)));
-        // Hand out the chosen hosts to the tasks round-robin. The entries of one host are consecutive in `chosen`, and
-        // there are no more of them than there are tasks. So no host gets the same task twice.
+        // Hand out the chosen hosts to the tasks round-robin. `chosen` repeats a host once for each task that it gets,
+        // and those repeats are consecutive. A host is repeated at most as often as there are tasks, so it never gets
+        // the same task twice.
         for task in repeat_n(tasks, wish.copies).flatten() {
             hosts[*task].extend(chosen.next().or_else(|| vacancies.get_mut(&wish.kind)?.pop_front()));
         }
@@ -106,8 +108,9 @@ fn add_rows(network: &mut Network, wishes: &[Wish], weights: &[usize]) -> BTreeM
     rows
 }
 
-/// Adds a node for each host, with edges to that host's node in `next`. The edges let the host's fair share of `count`
-/// tasks, rounded down, pass at no cost, and make any further tasks expensive.
+/// Adds a node to the flow network for each host, with edges to that host's node in `next`. The edges put a price on
+/// uneven shares of the `count` tasks: a host's fair share, rounded down, passes at no cost, and any further task is
+/// expensive.
 fn add_shares(network: &mut Network, count: usize, weights: &[usize], next: &[Node]) -> Vec<Node> {
     let total: usize = weights.iter().sum();
     let mut nodes = Vec::new();
@@ -122,7 +125,8 @@ fn add_shares(network: &mut Network, count: usize, weights: &[usize], next: &[No
     nodes
 }
 
-/// Adds `count` tasks that all have the same choices and costs. Returns the host and the edge of each choice.
+/// Adds a node to the flow network for `count` tasks that all have the same possible hosts and costs (`wish`). Returns
+/// each host in `wish.choices`, with the edge that leads to it.
 fn add_wish(network: &mut Network, row: &Row, wish: &Wish, count: usize) -> Vec<(usize, EdgeId)> {
     let node = network.add_node();
     network.add_edge(SOURCE, node, count * wish.copies, 0);

@@ -73,8 +73,8 @@ impl Balancer {
         if self.next_most <= self.most_start {
             let next = self.most_start.checked_sub(1).and_then(|at| self.members.get(at));
             if self.most_end <= self.most_start && next.is_some() {
-                // None of the most loaded members has a partition of this topic left to give, so all of them were
-                // excluded. Continue with the most loaded member that remains: its load becomes `most_level`.
+                // All the most loaded members have been excluded, because they have no partition of this topic left to
+                // give. Continue with the most loaded member that remains, and set `most_level` to its load.
                 self.most_level = load(loads, next);
             } else {
                 self.most_level -= 1;
