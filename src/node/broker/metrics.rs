@@ -237,9 +237,9 @@ impl web::Pages for NodePages {
                 // After a fatal error the process would have exited.
                 "/healthy" => Some(web::Page::text(StatusCode::OK, "healthy")),
                 "/ready" => Some(match self.sources.missing() {
-                    // Require that the other brokers have reached this one only if the probe asks for that. Some
-                    // networks route traffic only to ready brokers. There, this broker could not be reached until it is
-                    // ready, and would never become ready.
+                    // Wait until the other brokers have reached this one only if the probe has the parameter
+                    // `reached=true`. This cannot be the default, because some networks route traffic only to ready
+                    // brokers. In such a network, this broker would never be reached, and so never become ready.
                     None if request.parameter("reached") == Some("true") && !self.sources.is_reached() => {
                         web::Page::text(StatusCode::SERVICE_UNAVAILABLE, "other brokers cannot reach this one yet")
                     }

@@ -220,9 +220,10 @@ impl SchemaRegistry {
             job.check_not_lost(&end.view)?;
             let mut decision =
                 if end.view.is_same(&view) { decision } else { job.decide_at_once(job.state_in(&end.view)).await? };
-            // The topic is empty, and an operator who sets the mode confirms that the registry should continue without
-            // any lost schemas. If another broker still has those schemas in memory, store their highest ids. The ids
-            // must not be reused, or old records would be decoded with new schemas.
+            // `_schemas` is empty, perhaps because it has lost its records. By setting the mode, an operator confirms
+            // that the registry should continue without the lost schemas. If another broker still has those schemas in
+            // memory, store their highest ids. The ids must not be reused, or old records would be decoded with new
+            // schemas.
             if end.view.is_blank()
                 && job.sets_registry_mode()
                 && let Some(keeper) = self.find_keeper().await

@@ -23,8 +23,8 @@ use crate::groups::GroupCoordinators;
 pub use producer_ids::ProducerIds;
 
 const TICK: Duration = Duration::from_secs(1);
-/// For each kind of resource that clients create, the number of the busiest clients that the metrics and the console
-/// list. `NAMED` is the number of clients that a warning names.
+/// How many clients the metrics and the console list for each kind of resource, such as producer ids or groups. They
+/// list the clients that have created the most. A warning names only the first `NAMED` of them.
 const LISTED: usize = 10;
 const NAMED: usize = 3;
 

@@ -30,9 +30,9 @@ use crate::share::delivery::ShareFetch;
 const PATIENCE_MS: i64 = 3_000;
 
 impl Node {
-    /// Notes that a connection has written or read records, which is a reason to keep it open although other partitions
-    /// are cut off. Does nothing if no other broker fetches from this one, because the client should then move to
-    /// another broker in any case.
+    /// Notes that a connection has written or read records. Such a connection is kept open, even if it also asks for
+    /// partitions whose leader is cut off from the cluster. Does nothing if no other broker fetches from this one,
+    /// because the client should then move to another broker in any case.
     pub(crate) fn note_served(&self, context: &Context) {
         if !self.replicas.contacts().is_alone() {
             context.session().stale_leader.note_served();
@@ -54,8 +54,8 @@ impl Node {
     }
 
     /// Returns true if a Metadata request should be answered by closing the connection. That is so if this broker is
-    /// cut off from the cluster and has refused the producer: its stale metadata would just name this broker as the
-    /// leader again.
+    /// cut off from the cluster and has refused the client's writes. A response from this broker's stale metadata would
+    /// just name this broker as the leader again.
     pub(crate) fn sends_producer_away(&self, context: &Context) -> bool {
         if self.replicas.contacts().is_alone() {
             return context.session().stale_leader.was_refused.load(Relaxed);
@@ -124,7 +124,8 @@ impl Node {
     }
 
     /// Returns true if a connection has spent [`PATIENCE_MS`] on requests that this broker cannot serve because it is
-    /// cut off from the cluster. A wait that began before the broker was last cut off does not count.
+    /// cut off from the cluster. If the broker has been cut off several times, only a wait that began during the
+    /// current outage counts.
     fn has_waited_enough(&self, context: &Context) -> bool {
         let met = &context.session().stale_leader;
         let Some(in_vain_since) = met.in_vain_since() else { return false };

@@ -27,8 +27,8 @@ impl PingSender for Pings {
         let answer = match pong {
             None | Some(Pong { silence_timeout_ms: ..0, .. }) => Answer::ReportsNoSilence,
             // This controller runs an earlier release, which does not track the topics that get acks=1 writes. Its
-            // answer only promises not to report this broker as silent for a short time. That limits how many acks=1
-            // writes a failover can lose, but does not prevent the loss.
+            // answer only promises that, for a short time, it will not report this broker as unresponsive. That limits
+            // how many acks=1 writes a failover can lose, but does not prevent the loss.
             Some(Pong { silence_timeout_ms: 0, .. }) => Answer::Grant {
                 timeout_ms: self.metadata.config().kraft.broker_silence_timeout_ms,
                 version: i64::MAX,

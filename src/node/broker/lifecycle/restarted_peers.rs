@@ -34,8 +34,8 @@ pub struct RestartedPeers {
     lifecycle: Arc<BrokerLifecycle>,
     images: watch::Receiver<AppliedImage>,
     pool: Pool,
-    /// For each broker, the broker epoch of the latest registration that needs no more connection attempts. Either we
-    /// have connected to that broker, or we did not need to.
+    /// For each broker, the epoch of its latest registration that we have dealt with: we have either connected to the
+    /// broker since it registered, or did not need to.
     settled: Mutex<BTreeMap<NodeId, BrokerEpoch>>,
 }
 

@@ -40,8 +40,9 @@ pub fn report(replicas: &ReplicaManager, query: &TrafficQuery, rights: &Authoriz
                 });
             }
         }
-        // In a query for all topics, the producers' totals also include the topics that the client may not describe. In
-        // a query for one such topic, report no producers, because they would reveal that the topic exists.
+        // A query for all topics counts every topic in the producers' totals, even topics that the client may not
+        // describe. But if a query names a topic that the client may not describe, report no producers for it. They
+        // would reveal that the topic exists.
         if has_totals && (query.has_all_topics || is_listed) {
             let name = is_listed.then_some(topic.name.as_str());
             let producers = partitions[0].metrics.producers.list(now);

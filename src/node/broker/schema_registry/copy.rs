@@ -128,8 +128,9 @@ impl SchemasCopy {
     async fn read_to_end(&self, source: Source) -> Result<View, Failure> {
         let end = self.reader.offset(source, Bound::End).await.map_err(Failure::unavailable)?;
         let mut view = self.reading.lock().await;
-        // Check that the leader has not changed while we waited. Another task may meanwhile have read records from the
-        // new leader into `view`, and we must not continue from there on the former leader, which lacks them.
+        // Check that the leader of `_schemas` has not changed while we waited. Another task may meanwhile have advanced
+        // `view` with records from the new leader. The former leader lacks those records, so we must not continue to
+        // read from it.
         if self.connector.metadata.with_image(self::source)? != Some(source) {
             return Err(Failure::unavailable("its leader has changed"));
         }
@@ -160,8 +161,8 @@ impl SchemasCopy {
         Ok(self.publish(&mut view))
     }
 
-    /// Makes `read`, the state after reading the log to its end, the one that requests are answered from, and returns
-    /// it. If the topic turns out to have lost its schemas, the previous state is kept and returned instead.
+    /// Starts to answer requests from `read`, the state after reading `_schemas` to its end, and returns that state. If
+    /// the topic turns out to have lost its schemas, keeps and returns the previous state instead.
     fn publish(&self, read: &mut View) -> View {
         let was_read_anew = std::mem::take(&mut read.is_read_anew);
         read.current_at = Some(monotonic());

@@ -113,8 +113,8 @@ impl Job {
     }
 
     /// Returns the registry state to evaluate the request against. After `_schemas` has lost its records, `view` still
-    /// has the old schemas in memory. A request that sets the registry's mode gets a state without them, because the
-    /// mode IMPORT, which is needed to restore schemas, is refused while any schemas exist.
+    /// has the old schemas in memory. They are hidden from a request that sets the registry's mode. Otherwise nobody
+    /// could restore the schemas: that needs the mode IMPORT, which is refused while any schemas exist.
     pub fn state_in(&self, view: &View) -> State {
         if view.is_kept && self.sets_registry_mode() { view.state.emptied() } else { view.state.clone() }
     }
@@ -225,8 +225,9 @@ impl Caller for Job {
         let has_room = !needs_lane && share.grow_to(bytes);
         if !has_room {
             share.give_up();
-            // The request will be evaluated again once it has the memory. Ask for twice as much, because it may also
-            // have to parse a stored schema of the same size, and would then run out of memory a second time.
+            // The request will be evaluated again once it has the memory. Ask for twice as much as it needs now.
+            // Besides its own schema, it may have to parse a stored one of the same size, and would otherwise run out
+            // of memory a second time.
             *self.lacking.lock() = Some((2 * bytes).min(registry::MAX_REQUEST_BYTES));
         }
         has_room

@@ -131,8 +131,8 @@ impl RunningBroker {
         let (loader, newest) = (publisher.clone(), images.clone());
         host::task::blocking(move || loader.load(&newest)).await??;
         let publishing = publisher.start(tasks, images);
-        // From here on, stop waiting for the controller if another process takes over this broker's id. The startup
-        // then completes, and the broker stops serving right afterwards.
+        // From here on, each wait for the controller ends early if another process takes over this broker's id
+        // (`interrupts`). The startup then completes, and the broker stops serving right afterwards.
         if replacement.interrupts(sender.must_register_as_unclean()).await == Some(true) {
             heartbeats.stop().await;
             let registering =

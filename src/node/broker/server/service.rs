@@ -56,8 +56,9 @@ impl net::Service for Service {
         if listener == self.0.config().listeners.inter_broker { Callers::Mixed } else { Callers::Clients }
     }
 
-    /// Uses the client id to decide whether a connection may keep one of the file descriptors that are reserved for
-    /// other nodes and tools. A client can forge its id, but all it would gain is that file descriptor.
+    /// Tells from the client id whether a connection comes from another node, a tool or an ordinary client. Only nodes
+    /// and tools may keep one of the reserved file descriptors. A client can forge its id, but all it would gain is
+    /// such a descriptor.
     fn caller(&self, request: &[u8]) -> Caller {
         let client_id = client_id(request).unwrap_or_default();
         let is_registered = |id| self.0.metadata.with_image(|image| image.brokers.contains_key(&id));

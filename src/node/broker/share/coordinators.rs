@@ -100,8 +100,8 @@ impl ShareCoordinators {
         }
     }
 
-    /// Deletes the records that are no longer needed, and the state of topics whose deletion the coordinator missed
-    /// because it was loading or could not write.
+    /// Deletes the oldest records of the coordinator's partition once they are no longer needed. Also deletes the state
+    /// of deleted topics, which is left over if the coordinator was loading or could not write when they were deleted.
     async fn prune(&self, coordinator: &Arc<Coordinator<ShareShard>>) {
         let Ok(inventory) = coordinator_result(coordinator.call(share_state::TakeInventory)).await else { return };
         // Read the metadata after the inventory, so that no topic in the inventory is newer than the metadata.

@@ -162,9 +162,9 @@ impl Delivery {
     }
 
     /// Unloads each of the given share partitions if it is idle, so that the next fetch loads its state again. The
-    /// loaded state may be out of date. A share partition stays loaded as long as a former member still has a session,
-    /// but meanwhile the group is empty, so its offsets can be altered or deleted. An idle share partition does not
-    /// notice that.
+    /// loaded state may be out of date, for this reason: a share partition stays loaded while any former member still
+    /// has a session. If all members have left the group, an operator can meanwhile alter or delete its offsets, and an
+    /// idle share partition does not notice that.
     fn refresh(&self, group: &Arc<str>, partitions: &[SessionPartition]) {
         for &(topic_id, partition) in partitions {
             let key = SharePartitionKey { group: group.clone(), topic_id, partition };

@@ -142,8 +142,9 @@ impl ProducerIds {
         if wait <= MAX_WAIT { Ok(()) } else { Err(ErrorCode::NotEnoughReplicas) }
     }
 
-    /// Delays an InitProducerId request from a client that creates producer ids by the thousand. The delay is as long
-    /// as the first batch of a new producer would have to wait at present, up to `MAX_WAIT`.
+    /// Delays an InitProducerId request from a client that creates producer ids by the thousand. The first batches of
+    /// such clients' new producers wait in a queue. The request is delayed by the current waiting time of that queue,
+    /// up to `MAX_WAIT`.
     pub async fn wait_for_queue(&self) {
         let wait = self.next_turn.lock().duration_since(monotonic());
         if self.is_tight() && !wait.is_zero() {
@@ -153,8 +154,9 @@ impl ProducerIds {
 }
 
 impl Sweeper {
-    /// Updates the warning that the budget is filling up, and checks the logs for idle producers if that is due.
-    /// `busiest` describes the client with the most new producer ids.
+    /// Updates the warning that this broker's number of producers is approaching `ottla.producer.ids.budget`. Also
+    /// checks the logs for idle producers if that is due. `busiest` describes the client with the most new producer
+    /// ids.
     pub(super) async fn run(&mut self, ids: &ProducerIds, busiest: Option<String>) {
         ids.configure();
         ids.update_tightness();

@@ -90,9 +90,10 @@ impl MarkerSender {
         };
         let (mut results, mut tasks) = (Results::new(), JoinSet::new());
         results.extend(self.start(&marker, &mut due, true, &mut tasks));
-        // `slow` counts the requests that we must wait for: the first attempts, and abandoned requests that may still
-        // reach a leader. Failed partitions are retried only while `slow` is above 0. A retry is not itself counted in
-        // `slow`, so a partition that keeps failing does not keep the loop going.
+        // While we wait for a slow leader, we retry the partitions that have failed elsewhere. `slow` counts the
+        // requests that justify such retries: the first attempts, and, before transaction version 2, abandoned requests
+        // that may still reach a leader. A retry is not counted, so a partition that keeps failing does not keep the
+        // loop going.
         let (mut slow, mut is_backing_off) = (tasks.len(), false);
         loop {
             if slow > 0 && !due.is_empty() && !std::mem::replace(&mut is_backing_off, true) {
@@ -173,9 +174,8 @@ impl Channel {
             }
             let (markers, senders) = self.next_request();
             let topics = Vec::from_iter(markers.iter().flat_map(|marker| &marker.topics).cloned());
-            // Stop waiting for this broker if it no longer leads a partition of this request, or of a queued marker.
-            // Without the second check, a queued marker that should go to a new leader would have to wait until this
-            // broker responds.
+            // Stop waiting for the broker `to` if it no longer leads a partition of this request, or of a marker in the
+            // queue. Otherwise a queued marker that should go to a new leader would have to wait until `to` responds.
             let has_moved = |image: &Image| {
                 !leads_all(image, to, &topics)
                     || self.queue.lock().iter().any(|queued| !leads_all(image, to, &queued.marker.topics))

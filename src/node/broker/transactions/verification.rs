@@ -50,8 +50,8 @@ impl Verifier {
             if partition.is_cut_off() {
                 return Err(ErrorCode::NotLeaderOrFollower);
             }
-            // Get a permit to write to the disk, because starting the verification blocks while an append to the log is
-            // in progress.
+            // Starting the verification blocks the thread while an append to the log is in progress. So first wait for
+            // a permit to write to the log's disk, as an append does.
             let _turn = partition.write_turn().await.ok_or(ErrorCode::NotLeaderOrFollower)?;
             let started = partition.log().start_verification(append.producer, *sequence, adds_partitions, now);
             started.map_err(|error| error.code())

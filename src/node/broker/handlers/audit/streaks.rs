@@ -11,8 +11,8 @@ use wire::Session;
 
 /// The longest pause within a streak.
 const STREAK_MS: i64 = 60_000;
-/// The maximum number of tracked streaks (series of changes to one resource on one connection). When the table is full,
-/// a change that belongs to no tracked streak is always treated as a first change.
+/// The maximum number of tracked streaks. A streak is a series of changes to one resource on one connection, which
+/// marks them as an application's routine work. When the table is full, further streaks go unrecognized.
 const MAX_STREAKS: usize = 20_000;
 /// Only this many bytes of a name are compared.
 const NAME_BYTES: usize = 256;

@@ -41,10 +41,10 @@ impl Handle<DescribeGroupsRequest> for Node {
                 if wants_operations && description.error_code == 0 {
                     description.authorized_operations = rights.operations(ResourceType::Group, &description.group_id);
                 }
-                // Add the rebalance history (an Ottla extension) if requested. Skip a "Dead" group: it may be a live
-                // KIP-848 group, which this API reports as "Dead". To see the history of a KIP-848 group, a client
-                // needs Describe permission on its assigned topics. ConsumerGroupDescribe checks that, but this
-                // handler does not.
+                // Add the rebalance history (an Ottla extension) if requested. Skip "Dead" groups, because this API
+                // also reports live KIP-848 groups as "Dead". A client may see the history of such a group only if it
+                // may describe the group's assigned topics. ConsumerGroupDescribe checks that, but this handler does
+                // not.
                 if wants_history && description.error_code == 0 && description.group_state != *"Dead" {
                     node.groups
                         .add_history(&description.group_id, &rights, &mut description.unknown_tagged_fields)

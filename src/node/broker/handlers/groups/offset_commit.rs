@@ -88,8 +88,8 @@ impl Handle<OffsetCommit> for Node {
             return coordinator_response(pending, move |result| respond(result.flatten()));
         }
         let is_streak = continues_streak(context.session(), &commit.group);
-        // `admit_group` counts new groups and enforces `ottla.max.groups.per.broker`. Skip it if that limit is not set
-        // and this connection has recently committed for the same group, because the group is then not new.
+        // `admit_group` counts new groups and enforces `ottla.max.groups.per.broker`. If this connection has recently
+        // committed for the same group, the group is not new. Skip the call in that case, unless the limit is set.
         if (!is_streak || self.config().guards.max_groups >= 0)
             && let Err(error) = Box::pin(self.storms.admit_group(context, &self.groups, &commit.group)).await
         {

@@ -232,8 +232,9 @@ impl Node {
             partition.denial = match (last, &key.topic) {
                 (Some((topic, denial)), _) if *topic == key.topic => denial,
                 (_, TopicKey::Name(name)) => unless(rights.topic(AclOperation::Read, name)),
-                // Refuse an unknown topic id here. A new partition becomes readable shortly before its topic appears in
-                // the published metadata. Until then we lack the topic's name, and cannot check the ACLs.
+                // Refuse a topic id that is not in the published metadata, even if the partition could be read. A new
+                // partition becomes readable shortly before its topic is published. Until then we lack the topic's
+                // name, and cannot check the ACLs.
                 (_, TopicKey::Id(id)) => match published.image.topic_by_id(*id) {
                     Some(topic) => unless(rights.topic(AclOperation::Read, &topic.name)),
                     None => Some(ErrorCode::UnknownTopicId),

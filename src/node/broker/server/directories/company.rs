@@ -33,9 +33,10 @@ pub(super) async fn sign_of_company(config: &NodeConfig) -> Option<String> {
     if !config.voters.is_empty() {
         return None;
     }
-    // A user who overrides only `listeners` leaves the bootstrap servers at their single-node default. They then no
-    // longer match this node's address, although the node is still alone. A real cluster could use the same bootstrap
-    // address, but its nodes would also override both the node id and the replication factor of the offsets topic.
+    // Recognize a single node whose user has overridden only `listeners`. Its bootstrap servers still have their
+    // single-node default, so they do not match its address, although the node is alone. A real cluster could use the
+    // same bootstrap address, but its nodes would also override both the node id and the replication factor of the
+    // offsets topic.
     let preset = preset::single_node();
     let is_preset = |key: &str| config.settings().get(key) == preset.get(key);
     if is_preset(BOOTSTRAP) && (is_preset("node.id") || is_preset("offsets.topic.replication.factor")) {

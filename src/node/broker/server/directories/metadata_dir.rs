@@ -35,8 +35,8 @@ pub(super) fn check(config: &NodeConfig, dir: &Path, log_dirs: &[PathBuf]) -> an
             meta.cluster_id
         );
     }
-    // `dir` is not formatted, but has the metadata log, so the operator must have moved the log here. It cannot be the
-    // empty mount point of a missing disk, and is safe to format.
+    // `dir` is not formatted, but has the metadata log, so the operator must have moved the log here. The directory
+    // therefore cannot be the empty mount point of a missing disk, and is safe to format.
     if meta.node_id == config.node_id {
         MetaProperties { directory_id: Some(host::random::uuid()), ..meta }.write(dir, host::clock::now())?;
         tracing::info!(dir = %dir.display(), "formatted the directory that the metadata log was moved to");

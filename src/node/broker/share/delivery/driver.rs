@@ -124,8 +124,8 @@ impl Driver {
                 () = self.led.changed.notified() => {}
             }
         }
-        // Wait for the last write: the coordinator may still store it, and the members that wait for it should learn
-        // the result.
+        // Before this task ends, wait for the write that is still in flight. The coordinator may still store it, and
+        // the members that wait for it should learn the result.
         if let Some(write) = work.write.take() {
             self.on_written(&mut work, write.await);
         }
@@ -169,9 +169,9 @@ impl Driver {
             Err(error) if is_temporary(error.code) => work.backoff = Some(Box::pin(host::task::sleep(BACKOFF))),
             Err(error) => {
                 tracing::info!(partition = %self.led.key, %error, "the share coordinator has refused a write");
-                // Unload the share partition. If the write was refused because there is a newer epoch, give the waiting
-                // fetches no error, so that they load the new state at once. After any other refusal, give them the
-                // error, because loading the state again would be refused too.
+                // Unload the share partition. If the write was refused because there is a newer leader epoch or state
+                // epoch, let the waiting fetches load the new state at once. After any other refusal, fail the waiting
+                // fetches with the error, because loading the state again would be refused too.
                 self.led.end(Some(for_client(error.code)).filter(|code| *code != ErrorCode::NotLeaderOrFollower));
             }
         }

@@ -148,8 +148,8 @@ impl LedPartition {
         Some(pending)
     }
 
-    /// Releases a member's records, unless `is_back` says that the member has opened a new session. The records may
-    /// then belong to that session.
+    /// Releases the records that a member has acquired. Does not release them if `is_back` says that the member has
+    /// opened a new session, because they may have been acquired in that new session.
     pub fn release(&self, member: &str, rules: &Rules, is_back: impl FnOnce() -> bool) {
         let released = self.with_records(|records| !is_back() && records.release(member, host::clock::uptime(), rules));
         if released == Some(true) {

@@ -25,7 +25,8 @@ pub enum Search {
 /// Batches of a log, of which only the headers have been read.
 pub struct Located {
     pub read: LogRead,
-    /// True if waiting would not add any bytes, because the next batches exceed the limit or are in another segment.
+    /// True if the read has stopped before the last available batch, because the next batches exceed the size limit or
+    /// are in another segment. Waiting for more records would then not make the response any larger.
     pub has_left_records: bool,
     batches: Batches,
     /// The place of each batch of `read` in `batches`.

@@ -17,12 +17,13 @@ use crate::node::Node;
 /// The longest time for which an idle partition is left out of a follower's fetches. Some changes, such as a deletion
 /// by retention, do not notify the fetch session. The follower learns of them after at most this time.
 const MAX_REST_MS: i64 = 5_000;
-/// The longest time for which an idle partition is left out of a consumer's fetches. So a consumer that loses its
-/// permission to read the partition finds out within this time. The time is shorter than the usual `fetch.max.wait.ms`,
-/// so if no partition has records, every fetch reads all partitions.
+/// The longest time for which an idle partition is left out of a consumer's fetches. A consumer that loses its
+/// permission to read the partition therefore finds out within this time. The usual `fetch.max.wait.ms` is longer. So
+/// after a fetch that has timed out without records, the next fetch reads all partitions again.
 const MAX_CONSUMER_REST_MS: i64 = 400;
-/// If at least this many idle partitions are due to be checked again in one fetch, the check is run as CPU-bound work.
-/// Checking this many takes about half a millisecond.
+/// Idle partitions are left out of a session's fetches, and checked again from time to time. If one fetch has to check
+/// at least this many, it runs the check through `cpu_bound_at_once`. Checking this many takes about half a
+/// millisecond.
 const MANY_RESTS: usize = 100;
 
 impl Node {
@@ -39,7 +40,8 @@ impl Node {
         Some(alarms.entry(id).or_default().clone())
     }
 
-    /// Puts partitions back into the fetch if they have changed or are due again, and takes out the idle ones.
+    /// Updates which partitions the session's fetches leave out. Takes out the idle partitions, and puts back those
+    /// that have changed or have been left out for long enough.
     pub(super) fn update_rests(
         &self,
         context: &Context,
@@ -83,10 +85,10 @@ impl Node {
                 // follower's lag.
                 Some((self.config().replication.lag_time_max_ms / 6).clamp(2, MAX_REST_MS))
             }
-            // Do not leave out idle partitions for two kinds of consumers. If a consumer waits for many bytes, its
-            // fetch stays parked while partitions become active, and would read all its partitions again for each one.
-            // If a consumer has a rack, it would not learn that a closer replica has become available, because that
-            // change does not notify the session.
+            // Idle partitions are never left out for two kinds of consumers. With `min_bytes` above 1, a fetch may keep
+            // waiting while idle partitions get records, and it would read all its partitions again each time. A
+            // consumer with a rack would not learn that a closer replica has become available, because that change does
+            // not notify the session.
             Reader::Consumer { .. } if params.min_bytes <= 1 && params.client_rack.is_none() => {
                 Some(MAX_CONSUMER_REST_MS)
             }
