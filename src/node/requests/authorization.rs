@@ -67,8 +67,8 @@ struct Rights {
 enum Audit {
     /// The client tries to perform the operation. A denial is logged at info level.
     Attempt,
-    /// A denial is logged at trace level only: another permission may still authorize the request, or the check only
-    /// filters a list.
+    /// A denial does not necessarily fail the request, so it is logged only at trace level. Either another permission
+    /// may still authorize the request, or the check only decides what a response lists.
     Alternative,
     /// The client only asks which operations it may perform. Every decision is logged at trace level.
     Query,

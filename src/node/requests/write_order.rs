@@ -12,8 +12,8 @@ use wire::ApiKey;
 /// The unfinished writes of one connection.
 #[derive(Default)]
 pub struct WriteOrder {
-    /// The API of the unfinished writes, and a channel. Each write holds a receiver, so the channel closes when the
-    /// last write finishes.
+    /// The API key of the unfinished writes, and a channel for waiting until they have finished. Each write holds a
+    /// receiver, so the channel closes when the last write finishes.
     unfinished: Option<(ApiKey, watch::Sender<()>)>,
 }
 

@@ -8,8 +8,8 @@ use std::net::IpAddr;
 
 use model::Timestamp;
 
-/// The maximum number of budgets (limits on audit lines) that are tracked, one for each client, action and kind of
-/// line. Beyond this number, further clients share one budget and one count for each action and kind.
+/// The maximum number of budgets that are tracked. A budget limits the audit lines of one kind that one client may
+/// cause with one action. Once this many exist, all further clients are treated as a single client.
 const MAX_SOURCES: usize = 1_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

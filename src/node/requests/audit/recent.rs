@@ -16,8 +16,8 @@ const MAX_BYTES: usize = 512 << 10;
 /// How the lines are encoded in memory.
 const ENCODING: Encoding = Encoding { version: 0, flexible: true, nullable: false, tagged: false };
 
-/// Two separate lists: the changes, and all other lines. Anybody can cause refusals, and those must not push changes
-/// out.
+/// The recent audit lines, in two separate lists: the changes, and all other lines. Anybody can cause refusals, so in a
+/// single list anybody could push out the changes.
 static KEPT: PerProcess<Mutex<[Lines; 2]>> = PerProcess::new(Mutex::default);
 
 #[derive(Default)]
