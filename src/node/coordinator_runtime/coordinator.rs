@@ -512,8 +512,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
         }
     }
 
-    /// Processes the deadlines that were due at `until`, the time at which the `Job::Deadlines` was queued. Later
-    /// deadlines are left to the timer, because heartbeats that would extend them may still be in the backlog.
+    /// Processes the deadlines that were due at `until`, the time at which the `Job::Deadlines` was queued. A later
+    /// deadline must wait for the timer to fire again, because a heartbeat that extends it may still be in the queue.
     fn process_queued_deadlines(self: &Arc<Self>, until: Timestamp) {
         loop {
             let mut core = self.core.lock();
