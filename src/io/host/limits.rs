@@ -36,8 +36,8 @@ pub fn open_files() -> u64 {
 pub enum Reserved {
     /// Not reserved. The descriptor may be used for anything, including a client's connection.
     No,
-    /// Reserved for connections from other nodes and from health checks. The highest eighth of all descriptor numbers
-    /// is reserved, and the first [`reserved_for_peers`] numbers in that range have this purpose.
+    /// Reserved for connections from other nodes and from health checks. These are the first [`reserved_for_peers`]
+    /// numbers in the highest eighth of all descriptor numbers.
     ForPeers,
     /// Reserved for files that are open only briefly, and for the node's own outgoing connections. These are the
     /// descriptor numbers above those of [`Reserved::ForPeers`].

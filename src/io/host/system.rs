@@ -103,8 +103,8 @@ impl<T: Send + Sync + 'static> PerProcess<T> {
         Self { real: OnceLock::new(), make }
     }
 
-    /// Returns the value of the calling process. In a real process the value is borrowed, so threads do not contend for
-    /// its reference count.
+    /// Returns the value that belongs to the caller's process. Outside a simulation the `Arc` is borrowed, not cloned,
+    /// so threads do not contend for its reference count.
     pub fn get(&'static self) -> Cow<'static, Arc<T>> {
         if_simulated!(process => Cow::Owned(process.value_of(std::ptr::from_ref(self).addr(), self.make)));
         Cow::Borrowed(self.real.get_or_init(|| Arc::new((self.make)())))

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 /// Version 1 shows the absence of a limit as a number close to 2^63.
 const UNLIMITED: u64 = 1 << 62;
 
-/// Returns the lowest memory limit of the process's group and its ancestors. `root` is the root of the file system.
+/// Returns the lowest memory limit of the process's cgroup and its ancestors. `root` is the root of the file system.
 pub(super) fn memory_limit(root: &Path) -> Option<u64> {
     let limit_of = |group: &PathBuf| number(group, "memory.max").or_else(|| number(group, "memory.limit_in_bytes"));
     directories(root, "memory").iter().filter_map(limit_of).min().filter(|limit| *limit < UNLIMITED)

@@ -103,10 +103,9 @@ impl Listener {
         }
     }
 
-    /// Like [`Listener::accept`], but does not reject a connection that got one of the last, [`Reserved`] file
-    /// descriptors. If the descriptor is not reserved for this kind of connection, the caller must close the connection
-    /// at once. Otherwise descriptors could run out, and a log that fails to open a file takes its log directory
-    /// offline.
+    /// Like [`Listener::accept`], but also returns connections whose file descriptor is [`Reserved`]. The caller must
+    /// close such a connection at once, unless it is of the kind for which the descriptor is reserved. Otherwise
+    /// descriptors could run out, and a log that fails to open a file takes its log directory offline.
     pub async fn accept_any(&self) -> io::Result<(Stream, Reserved)> {
         let listener =
             real_or!(Listening, &self.inner, port => Ok((Stream::simulated(port.accept().await?), Reserved::No)));

@@ -82,9 +82,9 @@ impl Stream {
         real_or!(Whole, &self.inner, socket => Ok(socket.local)).local_addr().map(canonical)
     }
 
-    /// Makes writes wait while the kernel holds about `bytes` bytes that it has not sent yet. On a slow link, a
-    /// completed write then shows real progress. A small send buffer would do that too, but would also limit the
-    /// throughput.
+    /// Makes writes wait while the kernel holds about `bytes` bytes that it has not sent yet. Even on a slow link, a
+    /// completed write then shows that earlier bytes have really been sent. A small send buffer would have the same
+    /// effect, but would also limit the throughput.
     pub fn limit_unsent(&self, bytes: u32) {
         match &self.inner {
             Whole::Real(socket) => os::limit_unsent(socket, bytes),

@@ -67,8 +67,8 @@ impl Node {
                 Data::Truncate(len) if *journal_len < surviving => {
                     (shortest, longest, truncated_version) = (*len, *len, at + 1);
                 }
-                // The truncation is lost, so the file keeps its old pages. Later writes are lost too, with one
-                // exception: if the truncation fell in the middle of a page, writes to that page can survive.
+                // The power cut undoes this truncation, so the file keeps its old pages. Later writes are lost too,
+                // with one exception: if the truncation fell in the middle of a page, writes to that page can survive.
                 Data::Truncate(len) => {
                     (last_version, split_page) = (at, Some(*len / PAGE).filter(|_| len % PAGE > 0));
                     break;
@@ -90,8 +90,8 @@ impl Node {
             _ => ends[dice.below(ends.len())],
         };
         // For each page, pick which version of its content reached the disk. In half of the power cuts, all pages get
-        // `last_version`. In the other half, each page gets a random version. `split_page`, the page in which a lost
-        // truncation fell, always gets a random version.
+        // the newest version that can survive. In the other half, each page gets a random version. If the power cut
+        // undoes a truncation in the middle of a page, that page (`split_page`) always gets a random version.
         let keeps_latest = dice.below(2) == 0;
         let versions = (0..len.div_ceil(PAGE)).map(|page| match split_page == Some(page) {
             true => dice.below(self.since.len() + 1),

@@ -1,7 +1,7 @@
 //! The TCP stacks of all machines, and the links between them.
 //!
 //! Each direction of a connection is a queue of packets with times of arrival. Nothing is lost from the middle of a
-//! queue: a cut, or a peer without power, holds the queue back, as retransmission would.
+//! queue: while the network is cut or the peer has no power, the whole queue waits, as if TCP kept retransmitting.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -14,8 +14,8 @@ use rustix::io::Errno;
 use super::Timing;
 use super::dice::{Delay, Dice};
 
-/// TCP's initial retransmission timeout. TCP doubles the timeout after each attempt. So when a network cut ends, the
-/// next retransmission may be as far away as the packet has already been held back.
+/// TCP's initial retransmission timeout. TCP doubles the timeout after each attempt. So if a network cut has held a
+/// packet back for 3 seconds, the packet may take up to 3 more seconds to arrive after the cut ends.
 const RETRANSMISSION_MS: u64 = 200;
 const FIRST_IP: u32 = Ipv4Addr::new(10, 0, 0, 1).to_bits();
 const FIRST_EPHEMERAL_PORT: u16 = 32_768;

@@ -197,8 +197,9 @@ impl Scheduler {
         self.retry_locks(process);
     }
 
-    /// Lets the tasks that are blocked on a lock try again. The lock's holder can only be a task that was itself
-    /// suspended in the middle of a poll, so it is enough to call this after such a task has run.
+    /// Lets the tasks that are blocked on a lock try again. Only one task runs at a time, so the lock's holder must be
+    /// a task that was suspended in the middle of a poll. It is therefore enough to call this after such a task has
+    /// run.
     fn retry_locks(&mut self, process: u64) {
         self.ready.extend(self.locked_out.remove(&process).into_iter().flatten());
     }

@@ -114,7 +114,7 @@ pub(crate) fn wait_ms(ms: u64) {
     }
 }
 
-/// Lets the running step wait until `try_lock` succeeds.
+/// Suspends the running step (one poll of a task) until `try_lock` succeeds.
 ///
 /// # Panics
 /// No step is running, so nothing could ever release the lock.

@@ -68,8 +68,8 @@ fn run_in_pool_or_task(pool: &Handle, call: Call) -> JoinHandle<Output> {
     let slot = Arc::new(Mutex::new(Some(call)));
     let shared = slot.clone();
     let job = move || {
-        // The slot is empty if the pool could not start a thread, and the fallback below has run the call as a task.
-        // This job was then left behind in the pool's queue, and nobody waits for its result.
+        // If the pool could not start a thread, the fallback below has taken the call and run it as a task. This job
+        // stays in the pool's queue anyway, and later finds no call. Nobody waits for its result, so just unwind.
         let Some(call) = shared.lock().take() else { std::panic::resume_unwind(Box::new(())) };
         let _entered = runtime.enter();
         call()

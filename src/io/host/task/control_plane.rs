@@ -17,8 +17,9 @@ use super::thread_limit::affordable_workers;
 use super::watchdog::{Plane, Runtime};
 use super::{MAX_WORKERS, Turns, processors};
 
-/// The number of extra threads that can take over the tasks of a blocked worker. They cover long computations, and the
-/// few blocking calls that the limit on concurrent calls per disk ([`Turns`]) does not count.
+/// The number of extra threads that can take over the tasks of a blocked worker. They are for the few blocking calls
+/// that bypass the limit on concurrent calls per disk ([`Turns`]). On the control plane, they are also for long
+/// computations.
 const OTHERS: usize = 8;
 const MAX_WAITING: usize = 1024;
 /// The control plane has a second worker, so that a TLS handshake or a large message does not delay heartbeats.

@@ -50,8 +50,9 @@ impl CpuQueue {
     /// Returns the permits of this queue, or `None` if the work needs no permit and runs directly on its worker.
     fn permits(self) -> Option<&'static PerProcess<Semaphore>> {
         match (super::watchdog::plane(), self) {
-            // The control plane (the runtime for Raft and heartbeats) has only one permit, and a client's request may
-            // hold it. Votes and heartbeats depend on these handshakes, so the handshakes run without a permit.
+            // The control plane (the runtime for Raft and heartbeats) allows one long computation at a time, and a
+            // client's request may hold that permit. Votes and heartbeats must not wait for such a request, so the TLS
+            // handshakes of their connections need no permit.
             (Plane::Control, Self::ClientHello | Self::Handshake) => None,
             (Plane::Control, Self::General | Self::Produce) => Some(&CONTROL_PERMITS),
             (Plane::Data, Self::General) => Some(&PERMITS),

@@ -31,12 +31,12 @@ use crate::os::Timer;
 /// The time over which the load is measured.
 pub(super) const PERIOD: Duration = Duration::from_millis(64);
 /// Under a light load, the only active worker may stay busy for this long before the load counts as heavy. The worker
-/// sets a timer to this time when it wakes. It skips that if at least [`MIN_PATIENCE`] is left on the timer, so that a
-/// burst of wake-ups sets the timer only once.
+/// sets the watchdog's timer to this duration when it wakes. If at least [`MIN_PATIENCE`] is still left on the timer,
+/// the worker leaves it alone, so that a burst of wake-ups sets the timer only once.
 const PATIENCE: Duration = Duration::from_millis(8);
 const MIN_PATIENCE: Duration = Duration::from_millis(7);
-/// If the worker wakes at least this often, it does not stop its timer when it parks. There is no need to, because the
-/// next wake-up resets the timer before it expires.
+/// If the only active worker wakes at least this often on average, it leaves the watchdog's timer ([`PATIENCE`])
+/// running when it parks. Its next wake-up will normally reset the timer before it expires.
 const SHORT_SLEEP: Duration = Duration::from_millis(6);
 
 /// If the active workers are busy for more than this share of a period, their number is doubled.
@@ -145,9 +145,8 @@ impl Load {
     pub(super) fn on_tick(&self) {
         let mut state = self.state.lock();
         let now = state.count_busy_time();
-        // Compare the busy time with the number of workers that are not asleep as spares, and not with `state.active`.
-        // A worker that is about to become a spare is still awake and adds busy time, although the load does not need
-        // it.
+        // Count all workers that have not been put to sleep as spares. There may be more of them than `state.active`,
+        // the number that the load needs: a surplus worker adds busy time until it actually falls asleep.
         let available = self.workers - state.spares.len();
         if state.end_tick(now) > BUSY_TICK * available as f64 {
             self.double_workers(&mut state);
@@ -225,9 +224,10 @@ impl Load {
     }
 
     fn note_asleep(&self, state: &mut State, now: Instant) {
-        // Spares count as unparked, so there should never be more spares than unparked workers. It happens if a
-        // stand-in thread (see `stand_ins.rs`) has woken late, taken over the worker of a sleeping spare, and parked.
-        // Our count of spares is then wrong, so wake them all, and let the watchdog choose new ones later.
+        // A spare (a worker that the load does not need) sleeps inside a task, so it counts as unparked. There should
+        // therefore never be more spares than unparked workers. But a stand-in thread (`stand_ins.rs`) can wake late,
+        // take over a spare's worker, and park it. Our count of spares is then wrong, so wake them all, and let the
+        // watchdog choose new ones later.
         if state.unparked < state.spares.len() {
             return self.activate(state, self.workers);
         }

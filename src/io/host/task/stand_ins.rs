@@ -20,14 +20,15 @@ use crate::clock::{Instant, monotonic};
 
 /// After the operating system has refused to start a thread, the next attempt waits for this many milliseconds.
 const RETRY_MS: u64 = 1_000;
-/// If this many stand-ins were woken but have not run yet, the processors are busy, and starting another thread would
-/// not help.
+/// If this many stand-ins (threads that take over from blocked workers) were woken but have not run yet, the processors
+/// are busy. Starting another thread would then not help.
 const MANY_WAKING: usize = 3;
-/// If [`MANY_WAKING`] threads are waiting to run, a worker that needs a stand-in yields up to this many times, so that
-/// those threads can run and become free. After that, the worker starts a new thread anyway.
+/// The maximum number of times that a worker yields the processor before it starts a new stand-in thread. It yields
+/// only while no stand-in is free and at least [`MANY_WAKING`] are waiting for a processor, so that those can run and
+/// become free.
 const YIELDS: usize = 16;
-/// The keep-alive time of a stand-in's thread. Tokio must never end the idle thread by itself, because the operating
-/// system might refuse a new thread just when a blocked worker needs one.
+/// The keep-alive time of the threads that take over from blocked workers. Tokio must never end such a thread for being
+/// idle, because the operating system might refuse a new thread just when a blocked worker needs one.
 const FOR_EVER: Duration = Duration::from_secs(u32::MAX as u64);
 
 /// The stand-ins of one runtime: threads that take over the tasks of a blocked worker. They are started on demand. A
@@ -69,8 +70,8 @@ pub(super) struct Gate {
     waking: Arc<AtomicUsize>,
 }
 
-/// Assigns a stand-in thread to one worker. When the lease is dropped, the stand-in discards the jobs that the worker
-/// has left in its queue, and is then free for another worker.
+/// Assigns a stand-in thread to one worker, to take over its tasks if it blocks. When this value is dropped, the
+/// stand-in discards the jobs that the worker has left in its queue, and is then free for another worker.
 #[derive(Debug)]
 pub(super) struct Lease {
     /// The stand-in's pool. A worker enters this pool to make an offer.
@@ -197,8 +198,8 @@ impl StandIns {
 }
 
 impl Drop for Lease {
-    /// Queues a job that parks the stand-in thread again. This job runs after all the jobs that the worker has queued
-    /// to offer its tasks, so none of those is left waiting while the thread is parked.
+    /// Queues a job that parks the stand-in thread again. Each blocking call of the worker has left a job in the same
+    /// queue. Those jobs run first, so the queue is empty when the thread parks.
     #[allow(clippy::disallowed_methods, reason = "the job only parks its thread")]
     fn drop(&mut self) {
         let (stand_ins, pool) = (self.stand_ins.clone(), self.pool.clone());

@@ -13,8 +13,8 @@ use std::thread;
 const OTHER_THREADS: usize = 12;
 /// A worker also needs a stand-in, and a thread for calls that block.
 const THREADS_PER_WORKER: usize = 3;
-/// The fewest threads with which a node can start. One data worker, two control workers and a watchdog for each plane
-/// make five threads, and the startup needs one more to read its files.
+/// The fewest threads with which a node can start. It needs one worker for clients, two workers for Raft and
+/// heartbeats, a watchdog for each of these two runtimes, and one thread to read files at startup.
 const MIN_THREADS: usize = 6;
 
 /// Returns `wanted`, or fewer workers if the operating system allows too few threads for that many.

@@ -55,8 +55,8 @@ impl Turns {
     }
 
     /// Takes a turn (a permit to use the disk) without waiting, for a thread that is dedicated to blocking work. If no
-    /// turn is free, returns an extra one that is not tracked. A stalled disk is still detected, because the calls that
-    /// hold the tracked turns get stuck too.
+    /// turn is free, exceeds the limit with an extra turn, whose duration is not measured. A stalled disk is still
+    /// detected, because the calls that hold the regular turns get stuck too.
     pub fn take_or_exceed(self: &Arc<Self>) -> Turn {
         self.try_take().unwrap_or_else(|| Turn { turns: self.clone(), slot: usize::MAX })
     }

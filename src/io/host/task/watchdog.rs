@@ -79,8 +79,8 @@ struct Watchdog {
     stand_ins: Arc<StandIns>,
     members: Mutex<Vec<Watched>>,
     /// A computation that is stuck on a disk normally releases its `cpu_bound` permit, so that another computation can
-    /// start. If more than this many calls are stuck, the permits are not released. Each new computation could get
-    /// stuck too and tie up another thread, and some threads must be left for the workers.
+    /// start. If more than this many calls are stuck, the permits are not released, because each new computation could
+    /// get stuck too and tie up another thread. Some threads must be left for the workers.
     max_stuck: usize,
     /// One bit for each kind of [`Wait`], set while a call of that kind has been stuck for a whole tick. A new call of
     /// that kind will probably get stuck too, so it hands its worker's tasks to another thread at once.
@@ -140,8 +140,9 @@ impl Runtime {
         let watchdog = Arc::new_cyclic(|watchdog: &Weak<Watchdog>| {
             let watchdog = watchdog.clone();
             let configure = move |builder: &mut Builder| adjust(with_members(builder, plane, watchdog.clone()));
-            // Limit the number of stand-in threads generously. Some of them are only about to become free again, and a
-            // worker that gets no stand-in cannot hand over its tasks when it blocks.
+            // Allow plenty of stand-ins (threads that take over from blocked workers). At any moment, some are no
+            // longer needed but not yet free. If a worker gets no stand-in, it cannot hand over its tasks when it
+            // blocks.
             let limit = 2 * (workers + threads) + SPARE_STAND_INS;
             Watchdog {
                 plane,
@@ -224,7 +225,7 @@ pub(super) fn blocks(call: &mut dyn FnMut()) {
     with_member(|member| member.watchdog.load.add_computation(monotonic().duration_since(start)));
 }
 
-/// Runs a call, and meanwhile lets this worker's stand-in thread take over the worker's tasks if it is woken. If no
+/// Runs a call, during which a parked thread (the stand-in) can be woken to take over this worker's tasks. If no
 /// stand-in is available, the tasks wait until the call ends, unless other workers steal them.
 fn offer_tasks(wakes_stand_in: bool, call: &mut dyn FnMut()) {
     let Some(offer) = with_member(Member::begin_offer).flatten() else { return call() };
@@ -283,9 +284,9 @@ impl Call {
             }
             calls.kind.store(kind as u8, Relaxed);
             calls.count.fetch_add(1, SeqCst);
-            // This thread is in a long computation, and has handed its tasks to another thread. Under a light load the
-            // watchdog sleeps, and wakes only for a busy worker, so it would not notice if this call got stuck. Wake
-            // the watchdog, so that it can release the computation's permit in that case.
+            // This thread is in a long computation, and has handed its tasks to another thread. If this call gets
+            // stuck, the watchdog must release the computation's permit. But under a light load the watchdog sleeps
+            // until a worker is busy, and this thread no longer counts as a worker. So wake the watchdog now.
             if is_offering.get() {
                 watchdog.load.start_ticks();
             }
@@ -332,8 +333,9 @@ impl Member {
         lease.as_ref().map(|lease| Offer { pool: lease.pool.clone() })
     }
 
-    /// Ends the offer of this worker's tasks to its stand-in thread. Gives up the stand-in if it was woken, because it
-    /// may be a worker itself by now. Also gives it up after [`STALE_OFFERS`] offers, so that it can empty its queue.
+    /// Stops offering this worker's tasks to its stand-in thread. The worker normally keeps that stand-in for its next
+    /// call. It gives up a stand-in that was woken, which may be a worker itself by now. It also gives up the stand-in
+    /// after [`STALE_OFFERS`] offers, so that the stand-in can discard the jobs that those offers have queued.
     fn end_offer(&self) {
         self.is_offering.set(false);
         let has_enough_offers = self.offers.get() >= STALE_OFFERS;
@@ -395,8 +397,8 @@ impl Watchdog {
         // that have yielded.
         block_in_place(|| {
             drop(entered);
-            // Spawn an empty task to wake another worker, which then finds those tasks and takes over the sockets and
-            // timers.
+            // Spawn an empty task to wake another worker, which then steals this worker's tasks, and polls the sockets
+            // and timers in its place.
             tokio::spawn(async {});
         });
         // Sleep outside `block_in_place`. Inside it, a stand-in that accepts any stale offer could take this worker
