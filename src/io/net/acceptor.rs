@@ -80,8 +80,8 @@ impl Acceptor {
     /// Waits for the next connection whose handshake is complete.
     async fn next<S: Service>(&mut self, registry: &Arc<Registry>, service: &Arc<S>) -> Transport {
         loop {
-            // Allow one handshake more than the limit. We close a stuck handshake only to make room for a new
-            // connection, and we learn of a new connection only by accepting it.
+            // Allow one handshake more than the limit. At the limit, a stuck handshake is closed only if a new
+            // connection needs its place. To find out that there is a new connection, we have to accept it first.
             let has_room = self.handshakes.len() <= registry.limits.load().max_handshakes;
             tokio::select! {
                 biased;

@@ -343,8 +343,8 @@ impl<S: Service> Reader<S> {
         Continue(())
     }
 
-    /// Stops measuring the transfer rate of the frame in the read buffer, and resets `partial_bytes`. Called when the
-    /// frame is complete, or is about to be read as a large frame.
+    /// Stops measuring the transfer rate of the frame in the read buffer, and stops counting its bytes as a partly
+    /// received request. Called when the frame is complete, or is so large that it moves to a buffer of its own.
     fn frame_completed(&self) {
         self.shared.activity.frame_completed();
         self.shared.set_partial_bytes(0);

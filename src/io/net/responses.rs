@@ -299,9 +299,9 @@ impl ResponseQueue {
         Poll::Pending
     }
 
-    /// Polls the response in `State::awaited`, if there is one, and moves it to the front of the queue once it is
-    /// ready. Returns with the state locked, so that the reader cannot add such a response before the writer has stored
-    /// its waker.
+    /// Polls the pending response that the reader has left to the writer (`State::awaited`), if there is one. Once that
+    /// response is ready, moves it to the front of the queue. Returns with the state locked, so that the writer can
+    /// store its waker before the reader can hand over another pending response.
     fn poll_awaited(&self, cx: &mut Context<'_>) -> MutexGuard<'_, State> {
         let mut state = self.state.lock();
         if state.phase == Phase::Closed {
