@@ -62,8 +62,8 @@ pub struct Cluster {
     /// The time limits of requests and retries.
     pub patience: Patience,
     missing: MissingList,
-    /// A client with another login, which replaces this client once a partition reassignment has begun. The console
-    /// sets it, because a reassignment can take longer than the user's token is valid.
+    /// A client that takes over from this one once a partition reassignment has begun. The console sets it to a client
+    /// that logs in as the node, because a reassignment can take longer than the user's token is valid.
     pub successor: Option<Box<Self>>,
 }
 

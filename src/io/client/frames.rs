@@ -15,8 +15,8 @@ use crate::channel::{ReadHalf, WriteHalf};
 use crate::{ChannelBuilder, ResponseBuffers};
 
 /// Limits the memory that is reserved for a response before its bytes arrive, so that a wrong length prefix cannot
-/// cause a huge allocation. There are two exceptions: the length of the previous response may be reserved in addition,
-/// and a buffer from [`ResponseBuffers`] has its full size at once.
+/// cause a huge allocation. The length of the previous response is added to this limit. The limit does not apply to a
+/// reused buffer from [`ResponseBuffers`], which has its full size at once.
 const INITIAL_BUFFER: usize = 64 << 10;
 /// The least room for the first read of a response.
 const MIN_READ: usize = 512;
@@ -204,8 +204,9 @@ impl ResponseReceiver {
         self.response.is_empty() && self.read.is_quiet()
     }
 
-    /// Reads until the buffer holds `length` bytes. A short response takes only one system call: the buffer has spare
-    /// room, and a read that does not fill the buffer shows that nothing more has arrived.
+    /// Reads until the buffer holds `length` bytes. The buffer gets spare room, so that a short response takes only one
+    /// system call. A read that leaves room shows that the socket is empty, so no second read is needed to find that
+    /// out.
     async fn fill(&mut self, length: usize, idle_timeout: Option<Duration>) -> io::Result<()> {
         while self.response.len() < length {
             let received = self.response.len();

@@ -48,8 +48,9 @@ pub struct GroupConsumer {
     /// The start position for partitions without a committed offset.
     from: Position,
     is_read_committed: bool,
-    /// The number of times the member had been fenced at its last assignment (`Assignment::term`). If a new assignment
-    /// has a higher term, the member has lost its partitions, so `positions` must not be committed.
+    /// The number of times the member had been fenced (removed from the group) when it got its last assignment. If a
+    /// new assignment has a higher `term`, the member has lost its partitions in between, so `positions` must not be
+    /// committed.
     term: u32,
     /// The offset of the next record to deliver, for each partition that this member owns.
     positions: BTreeMap<TopicPartition, i64>,
@@ -110,8 +111,9 @@ impl GroupConsumer {
             if !sink.flush()? {
                 return Ok(());
             }
-            // Prefer the fetcher's positions, because they advance past transaction markers. But once `remaining` is 0,
-            // the fetcher may have read records that the sink never got, so advance only past the delivered ones.
+            // Prefer the fetcher's positions, because they advance past transaction markers. But if we have delivered
+            // as many records as were asked for, the fetcher may have read more than the sink got. In that case,
+            // advance only past the delivered records.
             if remaining > 0 {
                 self.positions = self.fetcher.positions()
             } else {

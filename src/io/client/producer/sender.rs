@@ -430,8 +430,8 @@ fn base_offset(result: &PartitionProduceResponse) -> Result<i64, ClientError> {
     Ok(result.base_offset)
 }
 
-/// Returns false if DescribeConfigs would be denied. The request is then not sent: the broker would log the denial,
-/// although a producer does not need that permission.
+/// Returns false if DescribeConfigs would be denied. A producer does not need that permission, so we then skip the
+/// request, to keep a needless denial out of the broker's log.
 fn may_describe_configs(topic: &MetadataResponseTopic) -> bool {
     const NOT_REPORTED: i32 = i32::MIN;
     let operations = topic.topic_authorized_operations;
