@@ -20,9 +20,9 @@ pub(crate) struct Validity {
     subject: String,
     from: DateTime,
     until: DateTime,
-    /// True if every peer checks this certificate's dates. That holds for the node's own certificate, and for the
-    /// intermediate CA that issued it. Many peers ignore the dates of a CA that they trust, and they may not need the
-    /// certificates further up the chain.
+    /// True if every peer checks this certificate's dates. That holds for the certificate of the node's first key, and
+    /// for its issuer if that is an intermediate CA outside the trust store. It does not hold for other CAs: many peers
+    /// ignore the dates of a CA that they trust, and may not need the certificates further up the chain.
     pub(crate) is_essential: bool,
 }
 

@@ -98,9 +98,9 @@ impl ListenerTls {
         troubles
     }
 
-    /// Predicts whether a running node would accept these stores as a replacement for its current ones. Returns a
-    /// warning if the certificate seems to lack its chain, because the answer then depends on the stores that the node
-    /// had before.
+    /// Predicts whether a running node would accept this key store and trust store in place of its current ones.
+    /// Returns a warning if the certificate seems to lack its chain: the node would refuse it, unless the current
+    /// certificate lacks its chain too.
     ///
     /// # Errors
     /// The certificate cannot work, whichever CAs the peers trust: for example, it has expired or has the wrong key

@@ -195,8 +195,9 @@ fn allows(certificate: &Certificate, id: ObjectIdentifier, bit: u8) -> bool {
 }
 
 /// Checks the common name and the email address in a certificate's subject against a CA's name constraints. As in Java,
-/// they are checked only if subject alternative names are missing (`NameConstraintsExtension.verify`). The check
-/// matters because the subject becomes a client's principal.
+/// the common name is checked only if there is no subject alternative name of its kind (DNS or IP), and the email
+/// address only if there is none at all (`NameConstraintsExtension.verify`). The check matters because the subject
+/// becomes a client's principal.
 fn permits_subject(constraints: &NameConstraints, leaf: &[u8]) -> Result<bool, &'static str> {
     let (common_name, leaf) = (common_name(leaf), parse(leaf)?);
     let names = leaf.tbs_certificate().get_extension::<SubjectAltName>().map_err(|_| MALFORMED)?;

@@ -51,8 +51,8 @@ impl Check {
     }
 }
 
-/// Returns true if the node presents its certificate to other nodes' listeners. `was_asked` is true if such a listener
-/// has asked for it.
+/// Returns true if the node presents its certificate as a TLS client when it connects to other nodes. `was_asked` is
+/// true if another node has asked for a client certificate.
 pub(crate) fn logs_in(stores: &Stores, was_asked: bool) -> bool {
     // Assume that the other nodes configure this listener as this node does.
     let is_asked = stores.settings().client_auth() != "none" || (was_asked && !stores.roles.serves);

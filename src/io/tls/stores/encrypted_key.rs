@@ -1,6 +1,6 @@
 //! Decrypts a private key (`EncryptedPrivateKeyInfo`), with any scheme of Java's or with PBES2.
 //!
-//! The old schemes protect a key badly, but no worse than a file without encryption.
+//! Java's older schemes are weak. We accept them anyway, because they are no worse than a key without encryption.
 
 use cbc::cipher::block_padding::Pkcs7;
 use cbc::cipher::{BlockCipherDecrypt, BlockModeDecrypt, InnerIvInit, KeyInit, StreamCipher};
