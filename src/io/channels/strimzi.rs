@@ -74,8 +74,8 @@ pub(crate) fn login_variables(module: &Settings, variables: &Settings) -> Settin
 
 /// Reads where a node, a tool or a mirror gets its token.
 pub(crate) fn token_source(module: &Settings, variables: &Settings) -> Result<TokenSource, SaslProblem> {
-    // Check the environment variables for unsupported options only if the login module is not enough to get a token. If
-    // the module is enough, we assume that such a variable is meant for another program.
+    // If the login module's own options are enough to get a token, do not reject unsupported options in the environment
+    // variables. We assume that those variables are meant for another program.
     if read_token_source(module).is_err() {
         options::check(variables, Side::Login)?;
     }

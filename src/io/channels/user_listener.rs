@@ -24,8 +24,8 @@ pub struct UserListener {
     mechanisms: Vec<Mechanism>,
     /// Set if users log in with an access token instead of a password.
     pub token_rules: Option<SignedTokenRules>,
-    /// The address and the channel with which the node connects to the cluster as itself, to finish a change that may
-    /// outlast a user's token. Set only if `token_rules` is set.
+    /// The address and the channel with which the node connects to the cluster under its own identity. The console uses
+    /// them to finish a change that may take longer than the user's token is valid. Set only if `token_rules` is set.
     pub of_node: Option<(String, ChannelBuilder)>,
 }
 
