@@ -119,8 +119,8 @@ impl Backend for BucketStore {
         let count = paths.len();
         let paths = futures_util::stream::iter(paths.into_iter().map(Ok)).boxed();
         let results: Vec<_> = self.store.delete_stream(paths).collect().await;
-        // "Not found" for a single object means that the object is already gone. But if the bulk request fails as a
-        // whole, there is only one result, and its "not found" says nothing about the objects.
+        // If each object has its own result, "not found" means that the object is already gone, which is fine. But a
+        // bulk request that fails as a whole has only one result, and "not found" is then a real error.
         let is_of_each = results.len() == count;
         let mut errors = results.into_iter().filter_map(Result::err).map(|error| self.error(error));
         errors.find(|error| !(is_of_each && error.kind == ErrorKind::Missing)).map_or(Ok(()), Err)
