@@ -7,7 +7,7 @@ use crate::guard::{Field, Kind, Shape};
 use crate::{ApiKey, Chunk, Context, Slice, response_shapes, tool_response_shapes};
 
 /// The layouts of the responses that Ottla only sends and never receives. The other tables of layouts lack them,
-/// because those tables cover only what Ottla decodes. Each layout here ends once all its error codes are covered.
+/// because those tables cover only what Ottla decodes. A layout here may omit the fields after its last error code.
 mod beginnings {
     crate::guard::shapes! {
         AddOffsetsToTxn, flexible 3+ { throttle_time_ms 0+: int32; error_code 0+: int16; }

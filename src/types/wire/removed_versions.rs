@@ -17,8 +17,8 @@ use crate::{ApiKey, Chunk, EncodedResponse, Malformed, Slice};
 pub struct RemovedVersion {
     api: ApiKey,
     version: i16,
-    /// The version to which the request is translated. `None` if the removed version is refused: the steps in `request`
-    /// then turn the request into the body of the error response.
+    /// The version to which the request is translated. `None` if requests of the removed version are refused. In that
+    /// case, the steps in the field `request` build the body of the error response from the client's request.
     served_as: Option<i16>,
     request: &'static [Step],
     response: &'static [Step],

@@ -8,8 +8,8 @@ use model::Timestamp;
 const NEVER: i64 = i64::MIN;
 
 /// Tracks a connection's futile requests while this broker is cut off from its cluster, so that the broker can close
-/// the connection and make the client ask another broker. A request is futile (*in vain*) if its partition is cut off,
-/// and refuses the write or has nothing to read.
+/// the connection and make the client ask another broker. A request is futile (*in vain*) if the lost contact makes the
+/// broker refuse a write, or leaves it with no new records to return.
 #[derive(Debug)]
 pub struct StaleLeader {
     /// True once a write was refused while the broker was alone, that is, cut off and without any follower that fetches

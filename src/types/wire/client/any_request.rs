@@ -18,7 +18,7 @@ pub trait AnyRequest: Send + Sync {
     /// Works like [`encode_request`], but leaves out the optional fields that `version` lacks.
     ///
     /// # Errors
-    /// The request sets another field that does not exist in this API version.
+    /// The request sets a field that `version` lacks, and that cannot be left out.
     fn frame(&self, version: i16, correlation_id: i32, client_id: &str) -> Result<Bytes, String>;
 
     /// Works like [`decode_response`], and moves the values into the fields of the newest version.

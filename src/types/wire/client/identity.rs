@@ -44,8 +44,9 @@ impl Identity {
 
     /// Reads the response to [`Identity::request`].
     pub fn of(response: &ApiVersionsResponse) -> Self {
-        // A controller that does not know Ottla's `IdentityCheck` field accepts any ids, so its success proves nothing.
-        // A broker, which is a peer that serves Produce, compares the ids even without that field.
+        // A controller that does not know Ottla's `IdentityCheck` field does not check the cluster id and node id, so a
+        // response without an error proves nothing. A broker checks them even without that field. We recognize a broker
+        // by its support for Produce.
         let is_broker = response.api_keys.iter().any(|api| api.api_key == ApiKey::Produce as i16);
         let has_compared = is_broker || own_fields::get_tag::<IdentityCheck>(&response.unknown_tags).is_some();
         match ErrorCode::from_code(response.error_code) {

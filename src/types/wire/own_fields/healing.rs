@@ -214,9 +214,9 @@ schema! {
         objections: Vec<LogExtent>, 0+;
     }
 
-    /// The controller's decisions about the replicas that a broker has reported in [`Doubts`], because they may lack
-    /// committed records. A controller that supports that report puts this field into each heartbeat response to an
-    /// Ottla broker.
+    /// The controller's decisions about replicas that may lack committed records, which a broker has reported in
+    /// [`Doubts`]. A controller that understands such reports puts this field into each heartbeat response to an Ottla
+    /// broker.
     message Rulings versions 0-0, flexible 0+ {
         /// The objecting followers that may keep their records. The request's other objecting followers must truncate.
         upheld: Vec<PartitionId>, 0+;

@@ -44,8 +44,8 @@ schema! {
         has_schemas: bool, 0+, tag 0;
     }
 
-    /// A broker sends this in place of a [`RegistryAnswer`] if the sender has forwarded a client's call, and is not
-    /// allowed to act on behalf of clients.
+    /// A broker's refusal of a client's registry call that another broker has forwarded, sent in place of a
+    /// [`RegistryAnswer`]. It means that the forwarding broker is not allowed to act on behalf of clients.
     message IgnoredRegistryCall versions 0-0, flexible 0+ {
         /// The only listener on which the broker takes such calls. Empty if the sender lacks ClusterAction.
         inter_broker_listener: String, 0+;

@@ -30,7 +30,7 @@ pub struct Encoding {
 impl Encoding {
     /// Returns the encoding of a message at `version`; `None` if there is no such version.
     pub fn version<M: Message>(version: i16) -> Option<Self> {
-        // Extract the two values at compile time, so that the rest of the layout does not end up in the program.
+        // Read `versions` and `flexible` at compile time, so that the rest of `M::LAYOUT` stays out of the binary.
         let versions = const { M::LAYOUT.versions };
         let flexible = const { M::LAYOUT.flexible }.contains(version);
         versions.contains(version).then_some(Self { version, flexible, nullable: false, tagged: false })
