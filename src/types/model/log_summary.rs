@@ -39,7 +39,8 @@ pub struct LogSummary {
     /// Set if the replica is *intact*, which means that it can prove that it has lost no records since it was last in
     /// the ISR. The value is the `min.insync.replicas` that applied at that time.
     pub intact_min_isr: Option<usize>,
-    /// True if the broker found this log empty when it started, and the replica has been in sync since it was created.
+    /// True if the broker found this log empty when it started, and the replica was in sync at some time after this log
+    /// was created. So the log is not just an empty replacement for a lost one.
     pub was_found_empty: bool,
 }
 
@@ -99,8 +100,8 @@ impl LogSummary {
         Some(self.epochs.get(position + 1).map_or(self.end, |(_, start)| *start))
     }
 
-    /// Returns the replica whose log is the most complete, and a flag. The flag is true if that log also has every
-    /// record of the other logs that may be committed.
+    /// Returns the replica whose log is the most complete, and a flag. The flag is true if electing that replica loses
+    /// no record of the other logs that may have been committed.
     ///
     /// `last_leader` is the partition's last leader, which once had all committed records. If several logs are equal,
     /// the last leader wins, or else the first in the list.
@@ -131,10 +132,12 @@ struct Replica<'a> {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     is_unrefuted: bool,
-    /// True if the log has all records of the other logs, apart from the logs that are refuted (see `refutes`).
+    /// True if the log has all records of the other logs. Refuted logs do not count. A log is refuted if it diverges
+    /// from another log, and that other log shows that the diverging records are not the committed ones.
     has_all: bool,
-    /// The epoch of the log's last record. If `has_all` is true, this is set to `None` so that epochs are not compared.
-    /// Otherwise a log whose records have all been deleted would rank lower just because it has no epoch.
+    /// The epoch of the log's last record. It is `None` for every log that has all records (`has_all`), so that such
+    /// logs are not ranked by epoch. Without that rule, a log whose records have all been deleted would rank lower just
+    /// because it has no epoch.
     last_epoch: Option<LeaderEpoch>,
     end: Offset,
     start: Offset,

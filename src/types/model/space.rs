@@ -148,9 +148,9 @@ impl Shortages {
     }
 }
 
-/// Returns how many in-sync replicas must have free disk space for a partition to accept writes while another replica's
-/// disk is full. A partition with three or more replicas needs at least two, even if `min.insync.replicas` is 1. So
-/// even if several disks fill up together, new records are never stored on just one of three replicas.
+/// Returns how many in-sync replicas must have free disk space, so that a partition can accept writes although one
+/// replica's disk is full. With three or more replicas, at least two are needed, even if `min.insync.replicas` is 1.
+/// That keeps new records from being stored on just one of three replicas when several disks fill up together.
 pub fn replicas_needed(min_isr: usize, replicas: usize) -> usize {
     let least = if replicas >= 3 { 2 } else { 1 };
     min_isr.min(replicas).max(least)
