@@ -56,8 +56,8 @@ pub(crate) fn why_withheld(file: &Settings, name: &str, value: &str) -> Option<&
 
 /// The prefix of the keys in which `ottla apply --shared-state` keeps its state.
 pub const APPLIED_PREFIX: &str = "ottla.applied.";
-/// The state under [`APPLIED_PREFIX`] begins with this text as long as `ottla apply` has only been run by hand, that
-/// is, no node has applied a file at startup (`OTTLA_APPLY`).
+/// The text with which the state of `ottla apply` (see [`APPLIED_PREFIX`]) begins if the command has only been run by
+/// hand. The state begins differently once a node has applied a file at startup (`OTTLA_APPLY`).
 pub const APPLIED_ONLY_BY_HAND: &str = r#"{"versions":[]"#;
 
 /// Warns of a dynamic broker config named `ottla.*` that is accepted, but has no effect.
@@ -118,8 +118,8 @@ impl NodeConfig {
     /// refused.
     pub fn disputed_logins(&self) -> impl Iterator<Item = &str> {
         let differing = self.layers.dynamic().filter(|(name, value)| self.layers.file.get(*name) != Some(value));
-        // Make an exception if the stored value is the handler that accepts unsigned tokens. No setting is less strict
-        // than that one, so it is safe to use the file's value.
+        // A stored value that names the handler for unsigned tokens causes no conflict with the file. That handler is
+        // the least strict choice, so the file's value is at least as strict, and is safe to use.
         let stricter = differing.filter(|(_, value)| !value.ends_with(".OAuthBearerUnsecuredValidatorCallbackHandler"));
         stricter.map(|(name, _)| name.as_str()).filter(|name| read_only_login(name).is_some())
     }

@@ -71,7 +71,8 @@ impl Layers {
 }
 
 /// Corrects an out-of-range `max.decompressed.message.bytes` in the configuration file, so that it does not keep the
-/// node from starting. Returns the nearest valid value, or `None` if the setting is not to be corrected.
+/// node from starting. Returns the nearest valid value, or `None` for any other key, and for a value that is in range,
+/// negative or not a 32-bit integer.
 pub(crate) fn corrected(name: &str, value: &str) -> Option<i32> {
     let size =
         value.trim().parse::<i32>().ok().filter(|size| name == "max.decompressed.message.bytes" && *size >= 0)?;

@@ -1,7 +1,7 @@
 //! Formats config values with units, as people would write them.
 
-/// Returns a number of milliseconds or bytes in the largest unit that is exact, such as `7d` or `8MiB`. Any other value
-/// stays as it is.
+/// Formats milliseconds or bytes in the largest unit that gives a whole number, such as `7d` or `8MiB`. Returns any
+/// other value unchanged.
 pub fn readable(key: &str, value: &str) -> String {
     let units: &[(i64, &str)] = match key.rsplit('.').next() {
         Some("ms") => &[(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1_000, "s")],

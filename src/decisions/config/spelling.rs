@@ -21,8 +21,8 @@ pub fn kafka_spelling(scope: Scope, name: &str, text: &str) -> Option<String> {
     without_wide_spaces(java_trim(text), separators)
 }
 
-/// Splits a value at `separators`, and trims the spaces that Java's `trim` would leave, such as the no-break space,
-/// from each part. Returns `None` if no part begins or ends with such a space.
+/// Removes Unicode spaces that Java's `trim` would leave, such as the no-break space, from both ends of each part of a
+/// value. The parts are divided by `separators`. Returns `None` if no part begins or ends with such a space.
 fn without_wide_spaces(text: &str, separators: &[char]) -> Option<String> {
     if text.split(separators).all(|part| java_trim(part).trim() == java_trim(part)) {
         return None;

@@ -130,8 +130,8 @@ fn check_reconfiguration(old: &NodeConfig, new: &NodeConfig) -> Result<(), Strin
 }
 
 /// Returns true if Kafka would accept this change of `num.replica.fetchers`. A change may at most halve or double the
-/// value. Ottla's default depends on the host, but Kafka's is always 1, and scripts that were written for Kafka expect
-/// to be able to change it from there.
+/// value. Kafka's default is 1, so a script that was written for Kafka may set the value to 2. That must work even if
+/// Ottla's default, which depends on the host, is much higher.
 fn is_valid_with_one_default_fetcher(old: &NodeConfig, new: &NodeConfig) -> bool {
     let count = |node: &NodeConfig| if node.settings().contains_key(FETCHERS) { node.replication.fetchers } else { 1 };
     check_thread_pool(FETCHERS, count(old).into(), count(new).into()).is_ok()
