@@ -50,8 +50,8 @@ impl Schema {
 }
 
 fn avro_form(schema: &avro::Schema) -> Result<String> {
-    // The text for comparing includes the definitions of all referenced types, and may therefore exceed a limit. In
-    // that case, leave those definitions out. No match is lost: a client that sent the schema with the definitions
-    // included would exceed the limit too.
+    // The text by which schemas are compared includes the definitions of all referenced types, and may therefore exceed
+    // a limit. In that case, leave those definitions out. No match is lost: a client that sent the schema with the
+    // definitions included would exceed the limit too.
     avro::print(schema, avro::Style::Compared).or_else(|_| avro::print(schema, avro::Style::Normalized))
 }

@@ -184,8 +184,8 @@ impl Schema {
         }
     }
 
-    /// Returns true if a Kafka record with this schema can have the type with this full name. The type name of a JSON
-    /// Schema is its `title`.
+    /// Returns true if `name` is the full name of a type that Kafka records can have under this schema. That is Avro's
+    /// top-level type, any message of a Protobuf file, or the `title` of a JSON Schema.
     pub fn has_record_name(&self, name: &str) -> bool {
         match &self.parsed {
             Parsed::Avro(schema) => schema.has_record_name(name),
@@ -216,9 +216,10 @@ impl Schema {
         }
     }
 
-    /// Returns whether the client that sent this schema, when it normalizes, counts the entry messages of map fields in
-    /// its records' message indexes. A serializer that sends a descriptor always counts them. Java's serializer sends
-    /// text, and does not count them if it normalizes.
+    /// Returns how the client that sent this schema numbers nested Protobuf messages if it normalizes schemas. Records
+    /// name their message type by these numbers (the message indexes). A serializer that sends a descriptor counts the
+    /// entry message of each map field. Java's serializer sends text, and does not count those entries if it
+    /// normalizes.
     fn normal_entries(&self) -> protobuf::Entries {
         if self.is_descriptor { protobuf::Entries::Counted } else { protobuf::Entries::NotCounted }
     }

@@ -96,9 +96,9 @@ impl Parser<'_> {
             return Err(malformed!("the type '{name}' must not start with a dot"));
         }
         let qualified = Name::new(name, namespace);
-        // A type without a namespace is visible from every namespace once its definition is complete. Older releases of
-        // Avro also made it visible from other namespaces within its own definition. A stored schema may rely on that,
-        // so we allow it there.
+        // Other namespaces can refer to a type without a namespace once that type's definition is complete. Older
+        // releases of Avro also allowed such a reference from inside the definition. A stored schema may rely on that,
+        // so we allow it in stored schemas.
         for (candidate, may_be_open) in [(&qualified, true), (&Name::new(name, ""), self.origin == Origin::Stored)] {
             match self.names.get_full(candidate) {
                 Some((index, _, State::Defined(_))) => return Ok(Type::Named(index)),

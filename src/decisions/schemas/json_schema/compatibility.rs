@@ -60,8 +60,8 @@ impl Comparison<'_> {
             return self.leaves(reading, written);
         }
         // Under a `not`, reader and writer change places. These reversed comparisons share one table of results with
-        // the normal ones, because a result in one direction may depend on an assumption made in the other. The lowest
-        // bit of the pair's first number says which direction it is.
+        // the normal ones, because a result in one direction may depend on an assumption made in the other. So the
+        // table's key includes the direction, as the lowest bit of its first number.
         let pair = (2 * reader + usize::from(self.is_reversed), writer);
         if self.depth == MAX_OPEN_PAIRS && !self.verdicts.has(pair) {
             self.budget.node()?;
@@ -151,8 +151,9 @@ impl Comparison<'_> {
             }
             (Node::AnyOf(choices) | Node::OneOf(choices), _) => {
                 self.budget.spend(choices.len())?;
-                // The writer's schema must match one of the reader's choices as a whole. If the writer's schema is
-                // itself a combination of subschemas, try only the choices that are combinations too.
+                // The writer's schema must fit entirely into one choice of the reader's `anyOf` or `oneOf`. If the
+                // writer's schema is itself a combination, such as `allOf`, try only the choices that are combinations
+                // too.
                 let is_candidate =
                     |choice: &&Id| !written.is_combination() || follow(schema, **choice).1.is_combination();
                 let mut pairs = choices.iter().filter(is_candidate).map(|choice| (*choice, writer));
@@ -176,9 +177,9 @@ impl Comparison<'_> {
         Ok(problems)
     }
 
-    /// Succeeds if any of `pairs`, each a reader's and a writer's subschema, is compatible. Otherwise it returns the
-    /// problems of the first pair whose subschemas are of the same kind, such as two objects. If no pair is of the same
-    /// kind, it reports a mismatch between the two enclosing schemas, `whole`.
+    /// Compares pairs of a reader's and a writer's subschema, and returns no problems if any pair is compatible.
+    /// Otherwise it returns the problems of the first pair whose subschemas are of the same kind, such as two objects.
+    /// If no pair is of the same kind, it reports a mismatch between the two enclosing schemas, `whole`.
     fn any(&mut self, pairs: &mut dyn Iterator<Item = (Id, Id)>, whole: (Id, Id)) -> Result<Problems> {
         let mut closest = None;
         for (reader, writer) in pairs {

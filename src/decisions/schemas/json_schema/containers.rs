@@ -74,8 +74,8 @@ impl<'a> Comparison<'a> {
         Ok(if written == [ANYTHING] && !problems.is_empty() { Problems::of(ADDED_TO_OPEN_MODEL) } else { problems })
     }
 
-    /// Returns the schemas of the reader's `patternProperties` that match the property `name` and that the writer
-    /// lacks. The result is empty if the reader does not also list `name` in its `properties`.
+    /// Returns the additional schemas that apply to a property that the reader lists in `properties`. They come from
+    /// the reader's `patternProperties`: from each pattern that matches `name`, and that the writer does not have.
     fn added_patterns(&mut self, name: &str, reader: &'a Object, writer: &Object) -> Result<Vec<Id>> {
         let mut schemas = Vec::new();
         if !reader.properties.contains_key(name) {

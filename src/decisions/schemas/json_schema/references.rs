@@ -20,8 +20,8 @@ struct Scope<'a> {
     is_modern: bool,
 }
 
-/// An index of the possible targets of a `$ref`. Subschemas are identified by their addresses in memory, but no result
-/// depends on the order of those addresses.
+/// An index of the possible targets of a `$ref`. Subschemas are identified by their addresses in memory, which differ
+/// from run to run. No result depends on the order of those addresses.
 pub struct References<'a> {
     scopes: BTreeMap<*const Json, Scope<'a>>,
     resources: BTreeMap<String, &'a Json>,
@@ -77,8 +77,8 @@ impl<'a> References<'a> {
     }
 
     /// Indexes a JSON value that is data and not a schema, such as the value of `default`. Any `$id` in it is ignored.
-    /// Its objects still get a scope for resolving a `$ref`, because they may be schemas after all: under a keyword
-    /// that we do not know, `default` may just be the name of a subschema.
+    /// We still record how to resolve a `$ref` inside its objects, because they may be schemas after all. For example,
+    /// in `{"unknownKeyword": {"default": {...}}}`, `default` may just be the name of a subschema.
     fn index_value(&mut self, json: &'a Json, scope: &Scope<'a>) {
         match json {
             Json::Array(items) => items.iter().for_each(|item| self.index_value(item, scope)),
@@ -97,10 +97,11 @@ impl<'a> References<'a> {
     pub fn resolve(&self, from: &Json, reference: &str) -> Result<Option<&'a Json>> {
         let Some(scope) = self.scopes.get(&ptr::from_ref(from)) else { return Ok(None) };
         let (uri, fragment) = split_fragment(reference);
-        // Look in two places: first where the standard says, and then where real schemas expect. For a `$ref` without a
-        // URI, the second place is the top of the document, because schema generators give every subschema an `$id` but
-        // still write pointers from the top. For a `$ref` with a URI, the second try ignores the base URI, because
-        // clients name a dependency exactly as the `$ref` spells it.
+        // Resolve the `$ref` as the standard says, and then try a fallback that real schemas need. A `$ref` without a
+        // URI, such as `#/definitions/a`, falls back to the top of the document. The standard starts at the nearest
+        // `$id`, but schema generators give every subschema an `$id` and still write pointers from the top. A `$ref`
+        // with a URI falls back to ignoring the base URI, because clients name a dependency exactly as the `$ref`
+        // spells it.
         let candidates = if uri.is_empty() {
             [Some(scope.resource), Some(scope.document)]
         } else {

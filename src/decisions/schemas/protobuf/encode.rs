@@ -45,7 +45,8 @@ struct Encoder<'a> {
     options: Options<'a>,
     is_proto3: bool,
     /// True if all types are written with their full names, as in a file that was normalized or sent as a descriptor.
-    /// The map fields of such a file get a `type`, because Confluent's JavaScript client misreads them otherwise.
+    /// For such a file, we set `type` to `TYPE_MESSAGE` in the descriptor of each map field. Otherwise Confluent's
+    /// JavaScript client misreads the field.
     is_linked: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Builds the text by which Protobuf files are compared. Registries print the same descriptor or normal form in
+//! Builds the text by which Protobuf files are compared. Registries print the same descriptor or normalized schema in
 //! different ways, so those differences are removed: whether the syntax `proto2` is declared, the spelling of options,
 //! and the order of most statements.
 //!

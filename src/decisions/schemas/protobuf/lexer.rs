@@ -102,8 +102,8 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    /// Reads a name that may have dots. It costs the same part of the work budget however many dots it has. Normalizing
-    /// replaces short names with full names, and the normalized schema must still parse within the budget.
+    /// Reads a name that may have dots. A name with many dots costs no more of the work budget than a name with none.
+    /// Otherwise a schema could exceed the budget after normalizing, which replaces short names with full names.
     pub fn dotted_name(&mut self) -> Result<String> {
         self.budget.node()?;
         let mut name = if self.peek() == "." { String::new() } else { self.name_part()?.to_owned() };

@@ -1,5 +1,6 @@
-//! Restores the spelling `map<K, V>` for the maps that a descriptor has as lists of entry messages. This is needed
-//! because compilers refuse the option `map_entry` in a text.
+//! Turns the maps of a descriptor back into `map<K, V>`. A descriptor has each map as a list of entry messages that
+//! have the option `map_entry`. We cannot print them like that, because compilers refuse this option in a `.proto`
+//! file.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +14,8 @@ type Uses<'a> = BTreeMap<&'a str, usize>;
 /// Whether the sender of a file counts map entries in the message indexes of its records.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Entries {
-    /// The sender counts map entries. So if another nested message follows an entry message, the entry is not turned
-    /// into `map<K, V>`. Removing the entry would change the index of the message after it.
+    /// The client counts a map's entry message when it numbers the nested messages. Turning the entry into `map<K, V>`
+    /// would then change the numbers of the messages after it. So the entry is kept if another nested message follows.
     Counted,
     NotCounted,
 }
