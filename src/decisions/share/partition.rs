@@ -166,8 +166,8 @@ impl SharePartition {
         self.window.update_all(|_, record| match &mut record.state {
             State::Acquired(lock) if *lock.member != *member => {}
             // The member has acknowledged this record, but the share coordinator has not stored that yet. If the write
-            // fails, the member holds the record again. Its session has ended, so make the lock expire at once in that
-            // case.
+            // fails, the member holds the record again. But the member's session has ended, so set the lock to expire
+            // now, which frees the record in that case.
             State::Acquired(lock) if lock.outcome.is_some() => lock.until = now,
             State::Acquired(_) => {
                 record.change_to(State::released(record.deliveries, rules));

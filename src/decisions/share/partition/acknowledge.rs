@@ -25,8 +25,8 @@ impl SharePartition {
     ) -> Result<bool, ApiError> {
         let (start, mut checked) = (self.window.start(), Offset::NONE);
         for acknowledgement in acknowledgements.iter().filter(|it| it.offsets.end > self.stored_start.min(start)) {
-            // Offsets below the start offset can be ignored only once the share coordinator has stored that start
-            // offset. Until then, a new leader could deliver them again.
+            // An acknowledgement of offsets below the start offset is normally ignored. But reject it if the share
+            // coordinator has not stored that start offset yet, because a new leader could deliver those records again.
             let may_return = acknowledgement.offsets.start < start && self.stored_start < start;
             if may_return || acknowledgement.offsets.start < checked {
                 return Err(ApiError::new(ErrorCode::InvalidRecordState, NOT_ACQUIRED));
