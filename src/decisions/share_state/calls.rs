@@ -119,9 +119,9 @@ impl StateUpdate {
         true
     }
 
-    /// Applies this update to a start offset and a count of completed deliveries, and returns the new values. The count
-    /// covers only the offsets from its start offset on. So if the two start offsets differ, the higher one wins,
-    /// together with its count.
+    /// Merges this update with an earlier start offset and count of completed deliveries, and returns the new values. A
+    /// count covers only the offsets from its own start offset on. So if the update's start offset differs from
+    /// `start_offset`, the higher one wins, together with its count.
     pub(crate) fn after(&self, start_offset: Offset, count: i32) -> (Offset, i32) {
         match self.start_offset.cmp(&start_offset) {
             Ordering::Less => (start_offset, count),

@@ -103,9 +103,9 @@ impl Machine for ShareStates {
 
 fn snapshot_cold(decision: &mut Decision<'_>) {
     let (state, wall) = (decision.state, decision.at.wall);
-    // Write nothing if no share partition has changed since this function last renewed its snapshot, because the new
-    // snapshots would only repeat the same records. A renewed snapshot keeps the creation time of the previous one, so
-    // it can be recognized by a write time that differs from its creation time.
+    // Write nothing if all share partitions have been idle since this function last rewrote their snapshots, because
+    // new snapshots would only repeat the same state. A rewritten snapshot keeps its old creation time, so we recognize
+    // it by a write time that differs from the creation time.
     if state.partitions.values().all(|it| it.created_at != it.written_at && it.updates == 0) {
         return;
     }

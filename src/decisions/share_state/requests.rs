@@ -48,8 +48,8 @@ impl<'a> Decision<'a> {
         let old = self.state.partitions.get(&request.key);
         require(old.is_none_or(|old| old.state_epoch <= state_epoch), ErrorCode::FencedStateEpoch)?;
         require(request.exists, ErrorCode::UnknownTopicOrPartition)?;
-        // A request with the same state epoch also replaces the state. The state epoch is the group's epoch, and Apache
-        // Kafka does not bump that epoch when it alters a group's offsets.
+        // Replace the state even if the state epoch is unchanged. Apache Kafka alters a group's offsets with this
+        // request, and does not bump the group's epoch, which serves as the state epoch.
         let snapshot = ShareSnapshotValue {
             snapshot_epoch: old.map_or(0, |old| old.snapshot_epoch.wrapping_add(1)),
             state_epoch,
@@ -85,8 +85,8 @@ impl<'a> Decision<'a> {
         not_negative("state epoch", update.state_epoch)?;
         let current = self.as_leader("Write", &request.key, update.leader_epoch)?;
         // Unlike Kafka, reject a higher state epoch too. A leader learns the state epoch by reading the state, and the
-        // epoch never falls while the state exists. So a higher epoch can only come from a deleted group with the same
-        // id. That group's start offset would make the new group skip records.
+        // epoch never falls while the state exists. So a higher epoch can only have been read for an earlier group with
+        // the same id, which has since been deleted. That group's start offset would make the new group skip records.
         require(current.state_epoch == update.state_epoch, ErrorCode::FencedStateEpoch)?;
         require(request.exists, ErrorCode::UnknownTopicOrPartition)?;
         let (start_offset, count) = update.after(current.start_offset, current.delivery_complete_count);
