@@ -283,8 +283,8 @@ impl Transactions {
     /// Handles the requests that waited for producer ids. If no ids were allocated, clients get
     /// COORDINATOR_LOAD_IN_PROGRESS and retry, as with Kafka's `RPCProducerIdManager`.
     fn on_producer_ids(&mut self, state: &State, ids: Range<i64>, out: &mut Decision) {
-        // Suppress new allocations while the waiting requests are handled. More ids are requested below, once it is
-        // known how many requests still wait.
+        // Do not ask for more producer ids while the waiting requests are handled. More ids are requested below, once
+        // it is known how many requests still wait.
         self.next_allocation = out.now.plus_ms(RETRY_MS);
         let has_ids = !ids.is_empty();
         if has_ids {

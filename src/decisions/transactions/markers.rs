@@ -68,9 +68,9 @@ impl Transactions {
     }
 }
 
-/// Returns true if a marker write with this result needs no retry. INVALID_PRODUCER_EPOCH means that the partition has
-/// seen a newer epoch than the marker's. The coordinator issues such an epoch only after all markers are written, so
-/// the partition already has the marker.
+/// Returns true if a marker write with this result needs no retry. Besides success, that holds for
+/// INVALID_PRODUCER_EPOCH, which means that the partition has seen a newer epoch than the marker's. The coordinator
+/// issues such an epoch only after all markers are written, so the partition already has the marker.
 pub fn is_final(error: ErrorCode) -> bool {
     matches!(error, ErrorCode::None | ErrorCode::InvalidProducerEpoch)
 }

@@ -56,11 +56,12 @@ pub(crate) fn verify(state: &State, request: Partitions, out: &mut Decision) -> 
     request.partitions.into_iter().map(verify).collect_map()
 }
 
-/// Keeps a coordinator that has been replaced from refusing a request, because a refusal is fatal for most producers.
+/// Makes sure that this broker is still the coordinator before it refuses a request. A refusal is fatal for most
+/// producers.
 ///
 /// If a newer coordinator might accept the request, this function writes the unchanged state of the transactional id
 /// again. The refusal then waits until that record is committed, which never happens on a replaced coordinator. The
-/// producer cannot notice by itself that its coordinator has moved, because partition leaders send these requests on
+/// producer does not notice by itself that its coordinator has moved, because partition leaders send these requests on
 /// its behalf.
 fn confirm_refusal(state: &State, request: &Partitions, out: &mut Decision) {
     let transaction = state.get(&request.id);
