@@ -37,7 +37,7 @@ impl Replacer {
     }
 
     /// Replaces the first `limit` matches. An empty match counts even directly after another match, so `.*` matches
-    /// twice.
+    /// `abc` twice: first the whole text, then the empty string at its end.
     ///
     /// # Errors
     /// The replacement is invalid, or the search took too many steps.

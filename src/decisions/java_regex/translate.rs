@@ -173,8 +173,9 @@ impl Translator<'_> {
     }
 
     fn end_of_line(&self) -> Piece {
-        // Java's `$` also matches before a final line break, which takes a look-ahead, and so backtracking. But if `$`
-        // ends a pattern that must match the whole text, it can match only at the very end, so plain `\z` is enough.
+        // Java's `$` also matches before a final line break. Translating that requires a look-ahead, which forces
+        // `fancy_regex` to backtrack. But if `$` ends a pattern that must match the whole text, it can match only at
+        // the very end, so plain `\z` is enough.
         let is_last = self.extent == Extent::Whole && self.depth == 0 && matches!(self.rest.peek(), None | Some('|'));
         Piece::position(if is_last { r"\z" } else { END_OF_LINE })
     }
