@@ -21,8 +21,8 @@ pub struct ExpiryClock {
     now: Option<Timestamp>,
 }
 
-/// A forward jump of the wall clock that has not lasted long enough to be accepted. Ever since the steady clock showed
-/// `since`, the wall clock has been at least `ms` milliseconds ahead of it.
+/// A forward jump of the wall clock that has not lasted long enough to be accepted. The wall clock has been at least
+/// `ms` milliseconds ahead of the steady clock, which never jumps, from the steady time `since` until now.
 #[derive(Clone, Copy, Debug)]
 struct Lead {
     ms: i64,
