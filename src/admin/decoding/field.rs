@@ -42,8 +42,8 @@ impl Field {
     pub fn is_in(&self, bytes: &[u8]) -> bool {
         let Some(text) = json::checked(bytes, true) else { return false };
         let mut tokens = json::tokens(text).peekable();
-        // `left` is the part of the path that remains to be matched at the current value. `objects` holds the same for
-        // each enclosing object.
+        // `left` is the part of the path that remains to be matched at the current value. `objects` is a stack with the
+        // value that `left` had at the start of each enclosing object.
         let (mut left, mut objects) = (self.path.as_str(), Vec::new());
         while let Some(token) = tokens.next() {
             match token {

@@ -38,8 +38,9 @@ fn message(layout: &Layout, of: Option<&Message>, fields: &Fields<'_>, guesses: 
     {
         return out.time(time);
     }
-    // Show the fields of the built-in `google.type` and `confluent.type` messages by number, because scripts read them
-    // that way. When decoding for a search, write their names, so that the search also finds them by name.
+    // Show the fields of the built-in `google.type` and `confluent.type` messages by number, because scripts that read
+    // our output expect the numbers. When decoding for a search, write the field names instead, so that a user can
+    // search by name.
     let of = of.filter(|it| !it.is_common_type || out.detail == Detail::Defaults);
     out.open("{")?;
     for (number, values) in &fields.values {

@@ -139,9 +139,9 @@ impl<'a> Writer<'a> {
             let has_several_named = branches.iter().filter(|branch| matches!(branch, Type::Named(_))).count() > 1;
             match branch_named(self.layout, branches, name) {
                 Some(index) => match self.branch(branches, index, json, depth) {
-                    // The value was copied from a record, and no longer fits the branch that it had there. Try the
-                    // other branches, because an edit may have turned a string into a number, for example. But never
-                    // turn a record into another type unless the value names that type.
+                    // The value was copied from a Kafka record, and no longer fits the branch that it had there. Try
+                    // the other branches, because an edit may have turned a string into a number, for example. But an
+                    // Avro record or other named type may become another type only if the JSON names that type.
                     Err(_) if !matches!(branches[index], Type::Named(_)) || self.wrapped(branches, json).is_some() => {}
                     written => return written,
                 },
