@@ -20,8 +20,8 @@ pub const BUGS: &[Bug] = &[
     Bug {
         name: "mirror-stops-at-a-skip",
         file: "src/node/mirrors/fetcher/removals.rs",
-        sound: "Ok(_) if self.has_diverged(&route)",
-        broken: "Ok(_) if PLANTED || self.has_diverged(&route)",
+        sound: "Ok(_) if has_diverged",
+        broken: "Ok(_) if PLANTED || has_diverged",
         finder: Finder::Mirror("a mirror gives up without a reason"),
     },
 ];

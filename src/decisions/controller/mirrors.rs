@@ -77,6 +77,7 @@ impl Controller {
                 Ok(marks::require_comparison(image, &mirror, &by, below))
             }
             Change::Trust { mirror, compared } => Ok(marks::trust(image, &mirror, &compared)),
+            Change::Diverged { mirror, ends } => Ok(marks::set_diverged(image, &mirror, &ends)),
             Change::Orphan { mirror, topic_ids } => {
                 Ok(topic_ids.iter().filter_map(|id| orphan(image, &mirror, id)).collect())
             }
@@ -274,8 +275,9 @@ fn open(
     let may_lack_deletes = tag.may_lack_deletes || !Mark::MayLackTombstones.all_of(image, name).is_empty();
     let mut records = marks::end(image, &topic.name, ends, aborted);
     records.push(tag_record(name, Some(Tag { state: State::Stopped, may_lack_deletes, ..tag })));
-    // The stop records are committed, so no leader needs the stored start offsets any more.
-    records.extend(marks::forget(image, name, &[Mark::Start, Mark::MayLackTombstones]));
+    // The stop records are committed, so no leader needs the stored start offsets any more. The other two marks
+    // matter only while the topic is being copied.
+    records.extend(marks::forget(image, name, &[Mark::Start, Mark::MayLackTombstones, Mark::Diverged]));
     records
 }
 

@@ -39,6 +39,8 @@ pub enum Change {
         #[serde(rename = "sieved")]
         compared: Vec<ComparedReplica>,
     },
+    /// Stores the [`Mark::Diverged`](crate::Mark::Diverged) of each of these partitions. `None` removes the mark.
+    Diverged { mirror: String, ends: Vec<(Leadership, Option<i64>)> },
     /// Sets [`Tag::is_orphan`](crate::Tag::is_orphan) for the topics that have these ids in this cluster.
     Orphan { mirror: String, topic_ids: Vec<String> },
     /// Sets [`Tag::is_second_hand`](crate::Tag::is_second_hand) for the topic that has this id in this cluster. The

@@ -1,10 +1,13 @@
 //! Checks whether a copy still matches the log of its source.
 
-use std::collections::BTreeMap;
+mod tail;
+
 use std::fmt;
 
 use model::Offset;
-use model::batch::{Batch, BatchError, Batches, crc32c, for_each_record};
+use model::batch::{BatchError, Batches, for_each_record};
+
+pub use tail::{Fit, Tail};
 
 /// The largest size of a batch after decompression.
 const MAX_BYTES: usize = i32::MAX as usize;
@@ -18,11 +21,18 @@ pub enum Misfit {
     Recreated,
     /// The source has lost records that the copy has.
     Diverged,
-    /// The source has different records than the copy. Either it has lost records or the topic was created again, which
-    /// cannot be told apart without topic ids.
+    /// The source has different records than the copy. It has lost records and written others at their offsets. Without
+    /// topic ids, the topic may also have been created again.
     OtherRecords,
     /// The source has message format 0 or 1.
     OldFormat,
+}
+
+impl Misfit {
+    /// Returns true if the source lacks records that the copy has, so that the copy may be their last holder.
+    pub fn is_divergence(self) -> bool {
+        matches!(self, Self::Diverged | Self::OtherRecords)
+    }
 }
 
 impl fmt::Display for Misfit {
@@ -78,39 +88,6 @@ impl Contents {
     }
 }
 
-/// Returns true if the two batches have different records at the same offset. They are compared record by record,
-/// because either batch may have been compacted, and some sources group the same records into different batches for
-/// each fetch.
-///
-/// # Errors
-/// A batch is damaged.
-pub fn contradicts(own: &Batch<'_>, theirs: &Batch<'_>) -> Result<bool, BatchError> {
-    let overlap = own.base_offset() <= theirs.last_offset() && theirs.base_offset() <= own.last_offset();
-    if !overlap {
-        return Ok(false);
-    }
-    if own.is_control() || theirs.is_control() {
-        return Ok(own.is_control() != theirs.is_control());
-    }
-    let own = fingerprints(own)?;
-    Ok(fingerprints(theirs)?.iter().any(|(offset, record)| own.get(offset).is_some_and(|own| own != record)))
-}
-
-/// A record's timestamp, and the checksums of its key and its value.
-type Fingerprint = (i64, Option<u32>, Option<u32>);
-
-fn fingerprints(batch: &Batch<'_>) -> Result<BTreeMap<Offset, Fingerprint>, BatchError> {
-    batch.check_crc()?;
-    let mut all = BTreeMap::new();
-    for_each_record(batch, MAX_BYTES, |record| -> Result<(), BatchError> {
-        let offset = batch.base_offset().plus(i64::from(record.offset_delta));
-        let timestamp = batch.timestamp_of(record.timestamp_delta);
-        all.insert(offset, (timestamp.0, record.key.map(crc32c), record.value.map(crc32c)));
-        Ok(())
-    })?;
-    Ok(all)
-}
-
 #[cfg(test)]
 mod tests {
     use model::Timestamp;
@@ -124,16 +101,6 @@ mod tests {
             batch.append(Some(b"key"), value.map(str::as_bytes), &[], Timestamp(1));
         }
         batch.build().unwrap()
-    }
-
-    #[test]
-    fn batches_contradict_each_other_only_at_a_common_offset() {
-        let own = batch(5, &[Some("a"), Some("b")]);
-        for (base, value, expected) in [(6, "b", false), (6, "a", true), (7, "a", false)] {
-            let theirs = batch(base, &[Some(value)]);
-            let found = contradicts(&Batch::first(&own).unwrap(), &Batch::first(&theirs).unwrap());
-            assert_eq!(found.unwrap(), expected, "{value} at {base}");
-        }
     }
 
     #[test]

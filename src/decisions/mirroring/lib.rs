@@ -27,7 +27,7 @@ pub use configs::{SourceConfigs, config_changes, independent_changes};
 pub use definition::{Definition, Filter, Selection, Settings, check_name};
 pub use deletes::{Backlog, DELETE_RETENTION, has_gaps};
 pub use field::{Fields, Message, Refusal, TAG};
-pub use fit::{Contents, Misfit, contradicts};
+pub use fit::{Contents, Fit, Misfit, Tail};
 pub use marks::{Mark, MarkConfig, skipped_to};
 pub use notices::{Notice, Subject};
 pub use offsets::{GroupOffset, OffsetStep, joined_within};

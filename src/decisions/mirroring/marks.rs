@@ -32,6 +32,10 @@ pub enum Mark {
     /// The first offset of the open transactions that the stop has aborted. The source may have committed them. The
     /// mark is set when the topic stops.
     Aborted,
+    /// The end offset of a copy whose source has lost some of its records, or has other records at their offsets. While
+    /// the mark stands, no skip and no comparison removes records from the copy. The mark is removed when the source
+    /// has the copy's last records again, or when the topic has stopped.
+    Diverged,
 }
 
 /// The topic, the name and the new value of a config.
@@ -39,7 +43,8 @@ pub type MarkConfig = (TopicName, String, Option<String>);
 
 impl Mark {
     /// All kinds.
-    pub const ALL: [Self; 5] = [Self::Start, Self::Skipped, Self::MayLackTombstones, Self::End, Self::Aborted];
+    pub const ALL: [Self; 6] =
+        [Self::Start, Self::Skipped, Self::MayLackTombstones, Self::End, Self::Aborted, Self::Diverged];
 
     fn prefix(self) -> String {
         let kind = match self {
@@ -48,6 +53,7 @@ impl Mark {
             Self::MayLackTombstones => "doubts.",
             Self::End => "ends.",
             Self::Aborted => "aborted.",
+            Self::Diverged => "diverged.",
         };
         format!("{PREFIX}{kind}")
     }

@@ -4,6 +4,9 @@
 //! on copying and serving in the meantime, so nothing is lost if the source fails halfway. Each replica does this on
 //! its own, because the removal does not change the leader epoch, and so followers would not learn of it. After a
 //! restart, the comparison starts over.
+//!
+//! Two kinds of copies keep all their records. A copy that has diverged from its source is not compared until it fits
+//! again. For a protected copy that is not compacted, the comparison ends at once, and the topic gets a warning.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -15,14 +18,18 @@ use host::clock::{monotonic, now};
 use host::task::sleep;
 use host::troubles::Trouble;
 use metadata::Image;
-use mirroring::{Change, Comparison, Contents, Mark, Notice, State, Tag, source_awaits_comparison};
+use mirroring::{
+    Change, Comparison, Contents, Mark, Misfit, Notice, State, Tag, protecting_rule, source_awaits_comparison,
+};
 use model::batch::BatchError;
 use model::{ErrorCode, Offset, PartitionIndex};
+use replicas::Partition;
 use sorting::Collect as _;
 use storage::log::{CleanError, CleanStep, Log, ReadError, RecordRemoval};
 
 use crate::copier::{Led, route};
 use crate::fetcher::Route;
+use crate::fetcher::pace::Pace;
 use crate::fetcher::requests::Topics;
 use crate::source::Obstacle;
 use crate::source_configs::configs_at;
@@ -50,6 +57,8 @@ enum ComparisonError {
     Rewrite(#[from] CleanError),
     #[error("it lags, or is being repaired or moved")]
     Busy,
+    #[error("a rule has begun to protect it")]
+    Protected,
     #[error("that is a copy too, and must be compared with its own source first")]
     SourceNotCompared,
     #[error(
@@ -71,7 +80,7 @@ pub async fn run(mirror: Mirror) {
         for (replica, below) in replicas {
             let partition = &replica.partition;
             let is_done = mirror.notes.compared.lock().contains_key(&partition.key());
-            if is_done || partition.log().high_watermark() < below {
+            if is_done || partition.log().high_watermark() < below || mirror.has_diverged(partition) {
                 continue;
             }
             match compare(&mirror, &mut source, &replica).await {
@@ -133,11 +142,16 @@ async fn report(mirror: &Mirror) {
 }
 
 /// Compares one replica with the source, and removes its stale records. Returns the offset below which the replica now
-/// has no value that the source lacks.
+/// has no value that the source lacks, unless it must keep such values.
 async fn compare(mirror: &Mirror, source: &mut Option<Cluster>, replica: &Led<'_>) -> Result<Offset, ComparisonError> {
     let id = &replica.partition.id;
     let log = replica.partition.log();
     let upto = log.high_watermark();
+    if must_keep_records(mirror, &replica.partition) {
+        mirror.skip_deletes(&replica.partition, replica.epoch).await.map_err(ComparisonError::Obstacle)?;
+        tracing::info!(partition = %id, "a protected copy keeps the records that its source may have compacted away");
+        return Ok(upto);
+    }
     let mut source_log = SourceLog::open(mirror, source, replica).await?;
     let mut next = Offset(0);
     let mut comparison = Comparison::default();
@@ -154,7 +168,7 @@ async fn compare(mirror: &Mirror, source: &mut Option<Cluster>, replica: &Led<'_
             }
         }
         if own.end.is_none() || comparison.is_full() {
-            remove(&log, &mut comparison).await?;
+            remove(mirror, &replica.partition, &log, &mut comparison).await?;
         }
         let Some(end) = own.end else { break };
         next = end;
@@ -167,6 +181,13 @@ async fn compare(mirror: &Mirror, source: &mut Option<Cluster>, replica: &Led<'_
     Ok(upto)
 }
 
+/// Returns true if a rule protects the copy, and the copy is not compacted. The rule refuses to turn compaction on, so
+/// the source's compaction must not remove records here either.
+fn must_keep_records(mirror: &Mirror, partition: &Partition) -> bool {
+    let rule = mirror.all.metadata.with_image(|image| protecting_rule(image, &partition.id.topic));
+    rule.is_some() && !partition.log().config().compact
+}
+
 async fn read(log: &Log, offsets: Range<Offset>) -> Result<Contents, ComparisonError> {
     let turn = log.disk().reads.take().await;
     let bytes = log.read_checked(offsets, READ_BYTES)?.read_all()?;
@@ -175,7 +196,12 @@ async fn read(log: &Log, offsets: Range<Offset>) -> Result<Contents, ComparisonE
 }
 
 /// Removes the stale records that were found so far.
-async fn remove(log: &Arc<Log>, comparison: &mut Comparison) -> Result<(), ComparisonError> {
+async fn remove(
+    mirror: &Mirror,
+    partition: &Partition,
+    log: &Arc<Log>,
+    comparison: &mut Comparison,
+) -> Result<(), ComparisonError> {
     let mut deadline = monotonic().plus(PATIENCE);
     let mut done = Offset(0);
     loop {
@@ -184,6 +210,13 @@ async fn remove(log: &Arc<Log>, comparison: &mut Comparison) -> Result<(), Compa
         let stale = comparison.stale_from(done);
         if stale.is_empty() {
             return Ok(());
+        }
+        // A comparison can take hours, so check again that the copy may lose records.
+        if mirror.has_diverged(partition) {
+            return Err(ComparisonError::Obstacle(Obstacle::Lasting(Misfit::Diverged)));
+        }
+        if must_keep_records(mirror, partition) {
+            return Err(ComparisonError::Protected);
         }
         let removal = if may_remove { RecordRemoval::begin(log, stale, now())? } else { None };
         let Some(mut removal) = removal else {
@@ -210,7 +243,7 @@ struct SourceLog {
     connection: Connection,
     topics: Topics,
     route: Route,
-    max_bytes_per_second: Option<u64>,
+    pace: Pace,
 }
 
 impl SourceLog {
@@ -231,12 +264,18 @@ impl SourceLog {
         let mut topics = Topics::default();
         topics.add(&route);
         topics.choose_version(&mut connection);
-        let max_bytes_per_second = mirror.definition.settings.max_bytes_per_second;
-        Ok(Self { connection, topics, route, max_bytes_per_second })
+        let pace = Pace::new(mirror.definition.settings.max_bytes_per_second);
+        Ok(Self { connection, topics, route, pace })
     }
 
     async fn read_from(&mut self, offset: Offset, comparison: &mut Comparison) -> Result<(), ComparisonError> {
-        let mut answers = self.topics.read(&mut self.connection, &[(&self.route, offset, READ_BYTES)]).await?;
+        let wanted = [(&self.route, offset, READ_BYTES)];
+        // A quota only slows the comparison down: ask again for as long as the source withholds the records.
+        let mut answers = loop {
+            if let Some(answers) = self.topics.read(&mut self.connection, &wanted, &self.pace).await? {
+                break answers;
+            }
+        };
         let data = answers.remove(&self.route.partition.key()).ok_or_else(crate::calls::unanswered)?;
         if data.error_code == ErrorCode::OffsetOutOfRange.code() {
             return Err(ComparisonError::Deleted(offset));
@@ -245,9 +284,6 @@ impl SourceLog {
         let bytes = data.records.unwrap_or_default();
         let contents = host::task::may_block(|| Contents::of(&bytes))?;
         comparison.on_source(contents, Offset(data.high_watermark));
-        if let Some(limit) = self.max_bytes_per_second {
-            sleep(Duration::from_micros(bytes.len() as u64 * 1_000_000 / limit)).await;
-        }
         Ok(())
     }
 }

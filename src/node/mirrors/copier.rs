@@ -65,7 +65,8 @@ impl Mirror {
 }
 
 pub async fn run(mirror: Mirror) {
-    let (all, shared) = (mirror.all.clone(), Arc::new(Shared::default()));
+    let all = mirror.all.clone();
+    let shared = Arc::new(Shared::new(mirror.definition.settings.max_bytes_per_second));
     let mut copier = Copier { mirror, source: None, shared: shared.clone(), fetchers: BTreeMap::new(), trouble: None };
     let mut pause = RETRY_PAUSE / 4;
     loop {
@@ -86,6 +87,9 @@ impl Copier {
     /// Updates the fetchers' assignments. Returns true if some partition has a temporary problem.
     async fn round(&mut self, image: &Image) -> bool {
         let (led, notes) = (self.mirror.led(image, State::Mirroring), self.mirror.notes.clone());
+        for paused in self.mirror.led(image, State::Paused) {
+            notes.with(paused.partition.key(), |note| note.was_paused = true);
+        }
         if led.is_empty() {
             self.fetchers.clear();
             self.source = None;
@@ -119,8 +123,9 @@ impl Copier {
         for one in led {
             let (key, id) = (one.partition.key(), &one.partition.id);
             // Without topic ids, a failed partition stays failed. Otherwise a new topic of the same name might later
-            // appear to match the copy.
-            let stays_failed = one.tag.source_id.is_zero() && notes.with(key, |it| it.progress.has_failed);
+            // appear to match the copy. A copy that has diverged is tried again, because only equal records end that.
+            let stays_failed =
+                one.tag.source_id.is_zero() && notes.with(key, |it| it.progress.has_failed && !it.has_diverged);
             match route(&listing, one) {
                 Err(Obstacle::Lasting(misfit)) => {
                     if one.tag.source_id.is_zero() {

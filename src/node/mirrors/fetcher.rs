@@ -4,6 +4,8 @@
 //! That lookup notices a recreated topic, even if the source's fetches identify topics only by name.
 
 mod continuity;
+mod divergence;
+pub mod pace;
 mod removals;
 pub mod requests;
 
@@ -28,6 +30,7 @@ use tokio::sync::{Notify, watch};
 
 use crate::source::Obstacle;
 use crate::{Mirror, Result, TIMEOUT};
+use pace::{Cost, Pace};
 use requests::Position;
 
 /// How long an append waits for the followers to replicate the previous one. Without this wait, the leader could outrun
@@ -52,18 +55,25 @@ pub struct Assignment {
 }
 
 /// What the fetchers of a mirror share with each other and with their copier.
-#[derive(Default)]
 pub struct Shared {
     pub is_stale: Notify,
     /// The leader epochs of batches that could not be appended, because the partition's own leader epoch was not above
     /// them.
     epochs: Mutex<BTreeMap<Key, LeaderEpoch>>,
     highest_producer_id: Mutex<Option<i64>>,
-    /// The time at which the throttle allows the next fetch.
-    free_at: Mutex<Option<Instant>>,
+    pace: Pace,
 }
 
 impl Shared {
+    pub fn new(max_bytes_per_second: Option<u64>) -> Self {
+        Self {
+            is_stale: Notify::new(),
+            epochs: Mutex::default(),
+            highest_producer_id: Mutex::default(),
+            pace: Pace::new(max_bytes_per_second),
+        }
+    }
+
     pub fn take_highest(&self) -> (BTreeMap<Key, LeaderEpoch>, i64) {
         (std::mem::take(&mut *self.epochs.lock()), self.highest_producer_id.lock().unwrap_or(-1))
     }
@@ -84,8 +94,11 @@ struct Task {
     session: Fetcher,
     topics: requests::Topics,
     active: BTreeMap<Key, (Route, Position)>,
-    /// The partitions that were just added, and whose last batch may still have to be compared with the source's.
+    /// The partitions whose last records have not been compared with the source's since their fetching began. Nothing
+    /// is appended to them.
     unproven: BTreeSet<Key>,
+    /// The partitions that have just diverged from the source, and may still need their marks.
+    diverged: Vec<Route>,
     /// The partitions that rest. Each is fetched again once the copier has made a lookup after the given time.
     resting: BTreeMap<Key, Instant>,
     /// The source's log start offsets that have not been applied yet. Each waits until the copy's high watermark has
@@ -104,6 +117,7 @@ pub async fn run(mut job: Job) {
         topics,
         active,
         unproven: BTreeSet::new(),
+        diverged: Vec::new(),
         resting,
         starts,
         heard_at: Arc::new(Mutex::new(monotonic())),
@@ -126,6 +140,7 @@ pub async fn run(mut job: Job) {
             task.session.restart_session();
             let obstacle = Obstacle::Passing(format!("the source: {error}"));
             Vec::from_iter(task.active.keys().copied()).into_iter().for_each(|key| task.rest(key, &obstacle));
+            task.store_divergences().await;
         }
     }
 }
@@ -173,6 +188,7 @@ impl Task {
 
     fn remove(&mut self, key: Key) -> Option<Route> {
         self.session.remove(key);
+        self.unproven.remove(&key);
         self.job.mirror.notes.with(key, |note| note.freeze_if_shared(&self.heard_at));
         self.active.remove(&key).map(|(route, _)| route)
     }
@@ -186,6 +202,9 @@ impl Task {
             }
             Obstacle::Lasting(misfit) => {
                 self.job.mirror.notes.fail(&route.partition, *misfit);
+                if misfit.is_divergence() {
+                    self.diverged.push(route);
+                }
                 monotonic().plus(TIMEOUT)
             }
         };
@@ -196,25 +215,21 @@ impl Task {
     async fn fetch(&mut self, slot: &mut Option<Connection>, request: &FetchRequestData) -> Result<()> {
         let connection = match slot {
             Some(connection) => connection,
-            None => slot.insert(self.job.dialer.connect_to_broker(self.job.broker, &self.job.address, TIMEOUT).await?),
+            None => {
+                // The source may have been restored from a snapshot since the last connection.
+                self.unproven.extend(self.active.keys());
+                slot.insert(self.job.dialer.connect_to_broker(self.job.broker, &self.job.address, TIMEOUT).await?)
+            }
         };
-        let limit = self.job.mirror.definition.settings.max_bytes_per_second;
         if request.epoch <= 0 {
             self.topics.choose_version(connection);
         }
-        let count = self.active.len();
-        self.prove_continuity(connection).await?;
-        if self.active.len() < count {
-            // The request contains partitions that have just failed the check, and must not be copied. Build a new
-            // request.
-            self.session.restart_session();
-            return Ok(());
-        }
-        let request = self.topics.fetch(connection, request, limit);
+        let request = self.topics.fetch(connection, request, &self.job.shared.pace);
         let response = connection.call_with_idle_timeout(&request, 3 * TIMEOUT).await;
         let response = response.map_err(|error| ClientError::Connection(format!("{}: {error}", self.job.address)))?;
         let may_be_wrong_node = connection.may_be_wrong_node_after(&response);
-        let (heard_at, throttled_ms) = (monotonic(), u64::try_from(response.throttle_time_ms).unwrap_or(0));
+        let heard_at = monotonic();
+        let cost = Cost::of(&response);
         let error = ErrorCode::from_code(response.error_code).unwrap_or(ErrorCode::UnknownServerError);
         if self.session.on_response(SessionStatus { error, session_id: response.session_id }).is_err() {
             return if request.session_epoch > 0 { Ok(()) } else { client::error::check(response.error_code, None) };
@@ -222,11 +237,10 @@ impl Task {
         wait_for_isr(std::mem::take(&mut self.unreplicated), PATIENCE, |(), _| {}).await;
         let mut outside = Vec::new();
         let mut forgotten = Vec::new();
-        let mut bytes = 0;
         let partitions = self.topics.partitions(response);
+        self.prove_continuity(connection, &partitions).await?;
         self.announce_skips(&partitions).await;
         for (key, data) in partitions {
-            bytes += data.records.as_ref().map_or(0, |records| records.len() as u64);
             if self.active.get(&key).is_some_and(|(route, position)| is_deposed(route, position)) {
                 self.rest(key, &Obstacle::Passing("the source names a leader that was replaced".to_owned()));
             } else if data.error_code == ErrorCode::OffsetOutOfRange.code() {
@@ -248,18 +262,12 @@ impl Task {
             *slot = None;
             self.session.restart_session();
         }
-        self.job.mirror.notes.bytes.add(bytes);
-        if throttled_ms == 0 {
+        self.store_divergences().await;
+        self.job.mirror.notes.bytes.add(cost.bytes);
+        if cost.throttle_ms == 0 {
             *self.heard_at.lock() = heard_at;
         }
-        let free_at = limit.filter(|_| bytes > 0).map(|limit| {
-            let mut free_at = self.job.shared.free_at.lock();
-            let from = free_at.map_or(heard_at, |at| at.max(heard_at));
-            *free_at.insert(from.plus(Duration::from_micros(bytes * 1_000_000 / limit)))
-        });
-        if free_at.is_some() || throttled_ms > 0 {
-            host::task::sleep_until(free_at.unwrap_or(heard_at).max(heard_at.plus_ms(throttled_ms))).await;
-        }
+        self.job.shared.pace.wait_after(cost, heard_at).await;
         Ok(())
     }
 
@@ -272,6 +280,7 @@ impl Task {
         if data.diverging_epoch.epoch >= 0 {
             return Err(Obstacle::Lasting(Misfit::Diverged));
         }
+        debug_assert!(!self.unproven.contains(&key), "a copy should be compared with its source before it goes on");
         self.check_batches(&route, bytes)?;
         self.check_deletes(&route, &position, data).await?;
         // A response may be empty only because other partitions have filled it. So skip ahead without a batch only if

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use host::clock::{Instant, monotonic};
 use host::sync::Mutex;
-use mirroring::{Misfit, Notice, Progress};
+use mirroring::{Misfit, Notice, Progress, State};
 use model::{LeaderEpoch, Offset, Timestamp};
 use replicas::Partition;
 use replication::follower::TopicIdPartition;
@@ -38,8 +38,11 @@ pub struct OfPartition {
     pub progress: Progress,
     /// The leader epoch in which this broker appended a stop record, and the log end offset after that record.
     pub stop_record: Option<(LeaderEpoch, Offset)>,
-    /// Why the copy has failed, if it has.
-    pub misfit: Option<Misfit>,
+    /// True if this leader has seen that the source has lost records of the copy, or has other ones. A later failure of
+    /// another kind does not change that.
+    pub has_diverged: bool,
+    /// True from a pause until the source has been heard again. The source may have been restored in between.
+    pub was_paused: bool,
     /// True once this leader has caught up with the source. Until then, the lag is measured only from the start of this
     /// leadership.
     pub was_complete: bool,
@@ -66,7 +69,8 @@ impl OfMirror {
         let new = || OfPartition {
             progress: Progress::default(),
             stop_record: None,
-            misfit: None,
+            has_diverged: false,
+            was_paused: false,
             was_complete: false,
             complete_at: Arc::new(Mutex::new(monotonic())),
             goal: None,
@@ -89,7 +93,9 @@ impl OfMirror {
         self.with(partition.key(), |note| {
             note.freeze();
             note.progress.problem = Some(misfit.to_string());
-            note.misfit = Some(misfit);
+            if misfit.is_divergence() {
+                note.has_diverged = true;
+            }
             if !std::mem::replace(&mut note.progress.has_failed, true) {
                 tracing::warn!(partition = %partition.id, problem = %misfit, "the mirror cannot go on, and keeps its copy");
             }
@@ -98,6 +104,16 @@ impl OfMirror {
 }
 
 impl OfPartition {
+    /// Returns the progress to report for a topic in this state. Just after a pause, the source's end offset counts as
+    /// unknown, so that a promotion waits until the fetcher has compared the copy's last records with the source's.
+    pub fn progress_in(&self, state: State) -> Progress {
+        let mut progress = self.progress.clone();
+        if self.was_paused && state == State::Mirroring && progress.problem.is_none() {
+            progress.source_end = None;
+        }
+        progress
+    }
+
     pub fn lag_ms(&self) -> u64 {
         self.complete_at.lock().elapsed_ms()
     }
@@ -124,7 +140,8 @@ impl OfPartition {
 
     pub fn on_copied(&mut self, end: Offset, source_end: Offset, heard_at: &Arc<Mutex<Instant>>) {
         self.progress = Progress { source_end: Some(source_end.0), problem: None, has_failed: false, ..self.progress };
-        self.misfit = None;
+        self.has_diverged = false;
+        self.was_paused = false;
         if end >= source_end {
             (self.complete_at, self.goal, self.was_complete) = (heard_at.clone(), None, true);
             return;

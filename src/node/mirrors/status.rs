@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use host::clock::now;
 use kafka_protocol::messages::DescribeClusterRequest;
 use mirroring::{
-    Answer, ComparedReplica, Definition, Mark, Message, MirrorStatus, Notice, Order, PartitionStatus, Progress,
+    Answer, ComparedReplica, Definition, Mark, Message, MirrorStatus, Misfit, Notice, Order, PartitionStatus, Progress,
     Refusal, State, Tag, TopicStatus,
 };
 use replicas::{BrokerAddress, Partition};
@@ -34,10 +34,16 @@ impl Mirror {
         for (topic, tag) in Tag::all_of(&published.image, &self.name) {
             let skipped = Mark::Skipped.all_of(&published.image, &topic.name);
             let marks = Mark::MayLackTombstones.all_of(&published.image, &topic.name);
+            let diverged = Mark::Diverged.all_of(&published.image, &topic.name);
             let partitions = topic.partitions.keys().map(|index| {
                 let mut status = self.status_of(&*self.all.partitions.get(topic.id, *index)?, tag)?;
                 status.progress.skipped = skipped.get(&index.0).copied().unwrap_or(0);
                 status.progress.awaits_comparison = marks.contains_key(&index.0);
+                // A new leader shows the failure even before it has reached the source.
+                if diverged.contains_key(&index.0) && !status.progress.has_failed && !tag.state.has_ended() {
+                    status.progress.problem = Some(Misfit::Diverged.to_string());
+                    status.progress.has_failed = true;
+                }
                 Some(status)
             });
             topics.push(TopicStatus {
@@ -84,7 +90,10 @@ impl Mirror {
             has_stop_record:
                 note.stop_record.is_some_and(|(stopped_in, stopped_end)| stopped_in == epoch && stopped_end <= end),
             lag_ms: note.whole_lag_ms(last_copied),
-            progress: Progress { may_lack_deletes: tag.may_lack_deletes, ..with_damage(note.progress.clone(), &log) },
+            progress: Progress {
+                may_lack_deletes: tag.may_lack_deletes,
+                ..with_damage(note.progress_in(tag.state), &log)
+            },
         }))
     }
 

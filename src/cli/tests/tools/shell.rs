@@ -19,8 +19,14 @@ impl Shell {
 
     /// Starts the broker again, with the default settings.
     pub async fn restart(self) -> Self {
+        self.restart_after("true", &[]).await
+    }
+
+    /// Stops the broker, runs a line in its directory, and starts the broker with these settings.
+    pub async fn restart_after(self, line: &str, settings: &[(&str, &str)]) -> Self {
         self.running.stop().await.unwrap();
-        Self { running: super::start(self.dir.path(), &[]).await, dir: self.dir }
+        assert!(Command::new("bash").args(["-c", line]).current_dir(self.dir.path()).status().unwrap().success());
+        Self { running: super::start(self.dir.path(), settings).await, dir: self.dir }
     }
 
     pub fn address(&self) -> String {

@@ -20,6 +20,10 @@ pub(super) fn skip(image: &Image, mirror: &str, starts: &[(Leadership, i64)], en
     let mut counts = Vec::new();
     for (at, (by, start)) in starts.iter().enumerate() {
         let Some((partition, _)) = copied(image, mirror, by) else { continue };
+        // A skip would empty the copy. A leader that runs an earlier release does not know the mark, and asks anyway.
+        if Mark::Diverged.of(image, &partition).is_some() {
+            continue;
+        }
         let before = Mark::Start.of(image, &partition).unwrap_or(0);
         if *start <= before {
             continue;
@@ -36,6 +40,19 @@ pub(super) fn skip(image: &Image, mirror: &str, starts: &[(Leadership, i64)], en
     let mut records = set(image, Mark::Start, raised);
     records.extend(set(image, Mark::Skipped, counts));
     records
+}
+
+/// Stores or removes the marks of partitions that have diverged from their source.
+pub(super) fn set_diverged(image: &Image, mirror: &str, ends: &[(Leadership, Option<i64>)]) -> Vec<Record> {
+    let mut changed = Vec::new();
+    for (by, end) in ends {
+        if let Some((partition, _)) = copied(image, mirror, by)
+            && Mark::Diverged.of(image, &partition) != *end
+        {
+            changed.push((partition, *end));
+        }
+    }
+    set(image, Mark::Diverged, changed)
 }
 
 pub(super) fn require_comparison(image: &Image, mirror: &str, by: &Leadership, below: i64) -> Vec<Record> {

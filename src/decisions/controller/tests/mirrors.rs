@@ -186,6 +186,32 @@ fn skipped_offsets_are_counted_once_and_not_before_the_first_record() {
 }
 
 #[test]
+fn a_diverged_copy_does_not_skip_until_its_leader_or_the_stop_removes_the_mark() {
+    let script = &mut mirrored();
+    let partition = TopicPartition::new("t", 0);
+    let mark =
+        |epoch, end| Change::Diverged { mirror: mirror(), ends: vec![(Leadership { epoch, ..leadership() }, end)] };
+    let skip = || Change::Skip { mirror: mirror(), starts: vec![(leadership(), 50)], ends: vec![20] };
+    let topics = vec![("t".into(), vec![0])];
+    for (next, expected_mark, expected_start) in [
+        (mark(-1, Some(20)), None, 0),
+        (mark(0, Some(20)), Some(20), 0),
+        (skip(), Some(20), 0),
+        (mark(-1, None), Some(20), 0),
+        (mark(0, None), None, 0),
+        (skip(), None, 50),
+        (mark(0, Some(60)), Some(60), 50),
+        (Change::Move { mirror: mirror(), topics: vec![], to: State::Stopping }, Some(60), 50),
+        (Change::Open { mirror: mirror(), topics, ends: [].into(), aborted: [].into() }, None, 0),
+    ] {
+        change(script, next.clone());
+        let image = script.shard.latest();
+        assert_eq!(Mark::Diverged.of(image, &partition), expected_mark, "{next:?}");
+        assert_eq!(skipped_to(image, &partition), Offset(expected_start), "{next:?}");
+    }
+}
+
+#[test]
 fn a_mark_lasts_until_all_replicas_are_compared_beyond_it() {
     let script = &mut mirrored_on(2);
     let trust = |belows: &[i64]| {

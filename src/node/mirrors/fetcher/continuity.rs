@@ -1,20 +1,59 @@
-//! Checks that the source still has the log that was copied, in the cases where topic ids and leader epochs cannot show
-//! that.
+//! Checks that the source still has the log that was copied. Topic ids and leader epochs cannot always show that.
+//!
+//! Whenever the fetching of a partition begins anew, the first response is held back until the copy's last records have
+//! been compared with the source's (see [`Tail`]):
+//!
+//! | the records are | a healthy copy | a copy that has diverged |
+//! |---|---|---|
+//! | equal | goes on | goes on |
+//! | different | fails | stays failed |
+//! | not comparable: compacted, expired or unreadable | goes on | stays failed |
+//!
+//! The comparison comes after the fetch, because a successful fetch shows that the source's log reaches the end of the
+//! copy. In the opposite order, a restored source could be too short to compare, and grow long enough just before the
+//! fetch.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use client::Connection;
+use host::clock::monotonic;
 use kafka_protocol::messages::fetch_response::PartitionData;
-use mirroring::{Misfit, contradicts};
+use mirroring::{Fit, Misfit, Tail};
 use model::batch::Batch;
 use model::{ErrorCode, LeaderEpoch, Offset};
 use storage::log::Log;
 
 use super::requests::{self, Position};
-use super::{Key, Route, Task};
+use super::{Key, Route, Task, is_deposed};
 use crate::Result;
 use crate::source::Obstacle;
 
-/// The number of partitions that are checked together. The last batch of each is held in memory.
-const CHUNK: usize = 64;
+/// The comparison gives up after this many responses in a row without any of the wanted records. A source sends such
+/// responses while its tier does not answer.
+const MAX_EMPTY_RESPONSES: usize = 3;
+/// The comparison gives up if the source's quota lets no response through for this long. A batch that is larger than
+/// the quota allows is never sent.
+const MAX_THROTTLED_MS: u64 = 60_000;
+/// The errors which say that this broker of the source does not lead the partition, or does not know that yet.
+const NOT_LEADING: [ErrorCode; 6] = [
+    ErrorCode::NotLeaderOrFollower,
+    ErrorCode::FencedLeaderEpoch,
+    ErrorCode::UnknownLeaderEpoch,
+    ErrorCode::UnknownTopicOrPartition,
+    ErrorCode::UnknownTopicId,
+    ErrorCode::InconsistentTopicId,
+];
+
+/// A partition whose last records are being compared.
+struct Check {
+    route: Route,
+    tail: Tail,
+}
+
+/// Returns true if the source has accepted the position of a fetch, so that the response is to be appended.
+fn is_accepted(route: &Route, position: &Position, data: &PartitionData) -> bool {
+    data.error_code == 0 && data.diverging_epoch.epoch < 0 && !is_deposed(route, position)
+}
 
 /// Returns true if compaction may explain a diverging epoch. A source replica that was filled from a compacted log
 /// knows only the epochs that still had a batch, so it may not know the copy's last epoch.
@@ -23,53 +62,89 @@ pub fn may_be_forgotten(route: &Route, position: &Position, data: &PartitionData
     diverges && data.diverging_epoch.end_offset >= position.from.0 && route.partition.log().config().compact
 }
 
-/// Returns the last batch of a log. Returns `None` if the log is empty or its end is damaged, because there is then
-/// nothing to compare.
-async fn last_batch(log: &Log) -> Option<Vec<u8>> {
+async fn read_tail(log: &Log, end: Offset) -> Tail {
     let _turn = log.disk().reads.take().await;
-    let end = log.end_offset();
-    let bytes = log.read_checked(end.plus(-1)..end, 0).ok()?.read_all().ok()?;
-    Some(Batch::first(&bytes).ok()?.bytes().to_vec())
+    let batch_at = |offset: Offset| log.read_checked(offset..offset.plus(1), 0).ok()?.read_all().ok();
+    host::task::may_block(|| Tail::read(log.local_start_offset()..end, batch_at))
 }
 
 impl Task {
-    /// Compares the last batch of each newly added partition with the source's, unless topic ids and leader epochs make
-    /// that unnecessary. A partition whose batch differs is not fetched.
-    pub(super) async fn prove_continuity(&mut self, connection: &mut Connection) -> Result<()> {
-        let mut routes = Vec::new();
-        for key in std::mem::take(&mut self.unproven) {
-            if let Some((route, position)) = self.active.get(&key)
-                && (route.source_id.is_zero() || !requests::compares_epochs(connection))
-            {
-                routes.push((route.clone(), position.log_end.plus(-1)));
+    /// Compares the last records of the unproven partitions in a response with the source's. Afterwards, each partition
+    /// whose fetch the source has accepted is either proven or rests.
+    pub(super) async fn prove_continuity(
+        &mut self,
+        connection: &mut Connection,
+        answered: &[(Key, PartitionData)],
+    ) -> Result<()> {
+        let mut checks = BTreeMap::new();
+        for (key, data) in answered.iter().filter(|(key, _)| self.unproven.contains(key)) {
+            let Some((route, position)) = self.active.get(key) else { continue };
+            // A source that was restored to an older leader epoch looks like a deposed leader, so compare that too. A
+            // real deposed leader serves only committed records, which do not differ.
+            if is_accepted(route, position, data) || is_deposed(route, position) {
+                let mut tail = read_tail(&route.partition.log(), position.log_end).await;
+                tail.start_at(Offset(data.log_start_offset));
+                checks.insert(*key, Check { route: route.clone(), tail });
             }
         }
-        for chunk in routes.chunks(CHUNK) {
-            let mut left = Vec::new();
-            for (route, last) in chunk {
-                if let Some(own) = last_batch(&route.partition.log()).await {
-                    left.push((route, *last, own));
+        self.compare_tails(connection, &mut checks).await?;
+        let mut proven = Vec::new();
+        for (key, data) in answered {
+            let Some(Check { route, tail }) = checks.remove(key) else { continue };
+            let Some((_, position)) = self.active.get(key) else { continue };
+            let obstacle = match tail.fit() {
+                Fit::Different => Obstacle::Lasting(Misfit::OtherRecords),
+                _ if !is_accepted(&route, position, data) => continue,
+                Fit::Unknown if self.job.mirror.has_diverged(&route.partition) => Obstacle::Lasting(Misfit::Diverged),
+                // The source serves only committed records, so wait until the rest of the tail can be read.
+                Fit::Unknown if tail.next_offset().is_some() && data.high_watermark < position.log_end.0 => {
+                    Obstacle::Passing("the source's high watermark is still below the end of the copy".to_owned())
+                }
+                Fit::Same | Fit::Unknown => {
+                    self.unproven.remove(key);
+                    proven.push(route);
+                    continue;
+                }
+            };
+            self.rest(*key, &obstacle);
+        }
+        self.end_divergences(proven).await;
+        Ok(())
+    }
+
+    /// Reads the source at the offsets of these tails, all in one request, and compares the records. Asks again for
+    /// what is left, because only the first batch of a response is sure to fit.
+    async fn compare_tails(&mut self, connection: &mut Connection, checks: &mut BTreeMap<Key, Check>) -> Result<()> {
+        let mut unreadable = BTreeSet::new();
+        let mut empty_responses = 0;
+        let mut answered_at = monotonic();
+        while empty_responses < MAX_EMPTY_RESPONSES && answered_at.elapsed_ms() < MAX_THROTTLED_MS {
+            let mut wanted = Vec::new();
+            for (key, Check { route, tail }) in &*checks {
+                if let Some(offset) = tail.next_offset()
+                    && !unreadable.contains(key)
+                {
+                    wanted.push((route, offset, tail.size_bytes()));
                 }
             }
-            while !left.is_empty() {
-                let wanted = Vec::from_iter(left.iter().map(|(route, last, own)| (*route, *last, own.len())));
-                let answers = self.topics.read(connection, &wanted).await?;
-                let has_records = |data: &PartitionData| Batch::first(data.records.as_deref().unwrap_or(&[])).is_ok();
-                // Only the first batch of a response is sure to fit. So if any partition got records, ask again for
-                // those that got none.
-                let may_be_full = answers.values().any(has_records);
-                for (route, last, own) in std::mem::take(&mut left) {
-                    let key = route.partition.key();
-                    match answers.get(&key) {
-                        Some(data) if may_be_full && data.error_code == 0 && !has_records(data) => {
-                            left.push((route, last, own));
-                        }
-                        data => {
-                            if let Err(obstacle) = compare(&own, data) {
-                                self.rest(key, &obstacle);
-                            }
-                        }
-                    }
+            if wanted.is_empty() {
+                break;
+            }
+            let Some(answers) = self.topics.read(connection, &wanted, &self.job.shared.pace).await? else { continue };
+            answered_at = monotonic();
+            empty_responses += 1;
+            for (key, data) in answers {
+                let Some(Check { tail, .. }) = checks.get_mut(&key) else { continue };
+                let before = tail.next_offset();
+                let bytes = data.records.as_deref().unwrap_or_default();
+                if data.error_code != 0 || host::task::may_block(|| tail.compare(bytes)).is_err() {
+                    unreadable.insert(key);
+                } else if tail.next_offset() != before {
+                    empty_responses = 0;
+                }
+                // The new leader can compare the records, so do not go on without a comparison.
+                if NOT_LEADING.iter().any(|error| error.code() == data.error_code) {
+                    self.rest(key, &Obstacle::of_code(data.error_code));
                 }
             }
         }
@@ -93,7 +168,10 @@ impl Task {
             None => return Ok(Err(unanswered())),
         };
         let (_, known_end) = route.partition.log().end_offset_for_epoch(known_epoch);
-        let answers = self.topics.read(connection, &[(&route, known_end.max(source_start), 1)]).await?;
+        let wanted = [(&route, known_end.max(source_start), 1)];
+        let Some(answers) = self.topics.read(connection, &wanted, &self.job.shared.pace).await? else {
+            return Ok(Err(Obstacle::Passing("it waits for the source's quota".to_owned())));
+        };
         let Some(data) = answers.get(&key) else { return Ok(Err(unanswered())) };
         if data.error_code != 0 {
             return Ok(Err(Obstacle::of_code(data.error_code)));
@@ -112,21 +190,4 @@ impl Task {
 
 fn unanswered() -> Obstacle {
     Obstacle::Passing("the source sends no record where the copy ends".to_owned())
-}
-
-fn compare(own: &[u8], answer: Option<&PartitionData>) -> Result<(), Obstacle> {
-    let data = answer.ok_or_else(unanswered)?;
-    // The next fetch finds out whether the offset lies before the start or after the end of the source's log.
-    if data.error_code == ErrorCode::OffsetOutOfRange.code() {
-        return Ok(());
-    }
-    if data.error_code != 0 {
-        return Err(Obstacle::of_code(data.error_code));
-    }
-    let theirs = Batch::first(data.records.as_deref().unwrap_or_default()).map_err(|_| unanswered())?;
-    match Batch::first(own).and_then(|own| contradicts(&own, &theirs)) {
-        Ok(false) => Ok(()),
-        Ok(true) => Err(Obstacle::Lasting(Misfit::OtherRecords)),
-        Err(error) => Err(Obstacle::Passing(format!("the source sends a damaged batch: {error}"))),
-    }
 }

@@ -6,14 +6,15 @@ use host::clock::monotonic;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use mirroring::{Backlog, Change, DELETE_RETENTION, Leadership, Mark, Misfit, Tag, has_gaps, skipped_to};
 use model::batch::Batches;
-use model::{ErrorCode, Offset};
+use model::{ErrorCode, LeaderEpoch, Offset};
+use replicas::Partition;
 
 use super::requests::{self, Position};
 use super::{Key, Route, Task};
 use crate::source::{Obstacle, sign_of_split};
-use crate::{Result, TIMEOUT};
+use crate::{Mirror, Result, TIMEOUT};
 
-fn leadership(Route { partition, epoch, .. }: &Route) -> Leadership {
+pub fn leadership(partition: &Partition, epoch: LeaderEpoch) -> Leadership {
     Leadership { topic_id: partition.topic_id.to_string(), partition: partition.id.partition.0, epoch: epoch.0 }
 }
 
@@ -22,6 +23,22 @@ fn unstored<T>(result: &Result<T>) -> Obstacle {
         Ok(_) => "its leader here is changing".to_owned(),
         Err(error) => format!("the controller cannot note what the source has removed: {error}"),
     })
+}
+
+impl Mirror {
+    /// Asks the controller to record that a topic may lack deletes for good, unless that is recorded already.
+    pub(crate) async fn skip_deletes(&self, partition: &Partition, epoch: LeaderEpoch) -> Result<(), Obstacle> {
+        let is_stored = || {
+            let published = self.all.metadata.published();
+            Tag::of(&published.image, &partition.id.topic).is_some_and(|tag| tag.may_lack_deletes)
+        };
+        if is_stored() {
+            return Ok(());
+        }
+        let change = Change::SkipDeletes { mirror: self.name.clone(), by: leadership(partition, epoch) };
+        let result = self.all.change(change).await;
+        if is_stored() { Ok(()) } else { Err(unstored(&result)) }
+    }
 }
 
 impl Task {
@@ -54,6 +71,7 @@ impl Task {
         for (route, position) in outside {
             let rule = self.protecting_rule(&route.partition);
             let has_records = route.partition.log().start_offset() < position.log_end;
+            let has_diverged = self.job.mirror.has_diverged(&route.partition);
             let obstacle = match starts
                 .get(&route.partition.id)
                 .copied()
@@ -70,7 +88,7 @@ impl Task {
                 }
                 Ok(start) if start <= position.from => diverged(),
                 // Never skip in a copy that has diverged. It may hold the only records of what the source has lost.
-                Ok(_) if self.has_diverged(&route) => diverged(),
+                Ok(_) if has_diverged => diverged(),
                 Ok(_) if has_records && rule.is_some() => {
                     route.partition.log().set_source_start(position.log_end);
                     Obstacle::Passing(format!(
@@ -91,7 +109,7 @@ impl Task {
         Ok(())
     }
 
-    fn protecting_rule(&self, partition: &replicas::Partition) -> Option<String> {
+    fn protecting_rule(&self, partition: &Partition) -> Option<String> {
         self.job.mirror.all.metadata.with_image(|image| mirroring::protecting_rule(image, &partition.id.topic))
     }
 
@@ -110,7 +128,10 @@ impl Task {
         if skips.is_empty() {
             return;
         }
-        let starts = skips.iter().map(|(route, position)| (leadership(route), position.from.0)).collect();
+        let starts = skips
+            .iter()
+            .map(|(route, position)| (leadership(&route.partition, route.epoch), position.from.0))
+            .collect();
         let ends = skips.iter().map(|(_, position)| position.log_end.0).collect();
         let mirror = &self.job.mirror;
         let result = mirror.all.change(Change::Skip { mirror: mirror.name.clone(), starts, ends }).await;
@@ -158,13 +179,7 @@ impl Task {
             let end = batches.last().map_or(position.from, |last| last.next_offset());
             return self.require_comparison(route, end, Offset(data.high_watermark)).await;
         }
-        if !tag.may_lack_deletes {
-            let change = Change::SkipDeletes { mirror: mirror.name.clone(), by: leadership(route) };
-            let (result, published) = (mirror.all.change(change).await, mirror.all.metadata.published());
-            let tag = Tag::of(&published.image, &partition.id.topic);
-            tag.filter(|it| it.may_lack_deletes).ok_or_else(|| unstored(&result))?;
-        }
-        Ok(())
+        mirror.skip_deletes(partition, route.epoch).await
     }
 
     /// Asks the controller to record that the copy may lack deletes below `end`, which must happen before copying
@@ -184,7 +199,7 @@ impl Task {
         }
         let change = Change::MayLackTombstones {
             mirror: mirror.name.clone(),
-            by: leadership(route),
+            by: leadership(&route.partition, route.epoch),
             below: end.max(source_end).0,
         };
         let result = mirror.all.change(change).await;
@@ -193,10 +208,6 @@ impl Task {
         }
         tracing::info!(partition = %route.partition.id, "the copy may have missed deletes, and will be compared with its source");
         Ok(())
-    }
-
-    fn has_diverged(&self, route: &Route) -> bool {
-        self.job.mirror.notes.with(route.partition.key(), |note| note.misfit == Some(Misfit::Diverged))
     }
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use client::protocol::topic_name;
 use client::{ClientError, Connection, leaders};
+use host::clock::monotonic;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -16,11 +17,10 @@ use sorting::Collect as _;
 use storage::log::Log;
 
 use super::Route;
+use super::pace::{Cost, Pace};
 use crate::{Result, TIMEOUT};
 
 const MAX_WAIT_MS: i32 = 500;
-/// The size limit of a response. Together with its headers, a response then fits in a buffer of 16 MiB.
-const MAX_BYTES: u64 = 15 << 20;
 const MAX_PARTITION_BYTES: i32 = 4 << 20;
 /// From this version on, the source compares the last leader epoch (KIP-595).
 const WITH_LAST_EPOCH: i16 = 12;
@@ -28,14 +28,19 @@ const WITH_LAST_EPOCH: i16 = 12;
 const WITH_NAMES: i16 = 12;
 
 /// Returns true if the source compares leader epochs, and so reports where a copy diverges.
-pub fn compares_epochs(connection: &Connection) -> bool {
+fn compares_epochs(connection: &Connection) -> bool {
     connection.serves(FetchRequest::KEY, WITH_LAST_EPOCH)
 }
 
 /// Returns a consumer's Fetch request, with a tagged field that identifies the sender as a mirror. A source that runs
 /// Ottla then also sends empty batches, whose headers tell the copy where each leader epoch begins.
-fn mirrors_fetch() -> FetchRequest {
-    FetchRequest::default().with_replica_id((-1).into()).with_unknown_tagged_field(mirroring::TAG, Default::default())
+fn mirrors_fetch(pace: &Pace) -> FetchRequest {
+    FetchRequest::default()
+        .with_replica_id((-1).into())
+        .with_max_wait_ms(MAX_WAIT_MS)
+        .with_min_bytes(1)
+        .with_max_bytes(pace.max_bytes())
+        .with_unknown_tagged_field(mirroring::TAG, Default::default())
 }
 
 /// The position from which a copy continues.
@@ -104,12 +109,7 @@ impl Topics {
         }
     }
 
-    pub fn fetch(
-        &self,
-        connection: &Connection,
-        request: &FetchRequestData,
-        bytes_per_second: Option<u64>,
-    ) -> FetchRequest {
+    pub fn fetch(&self, connection: &Connection, request: &FetchRequestData, pace: &Pace) -> FetchRequest {
         let compares = compares_epochs(connection);
         let topics = request.partitions.chunk_by(|a, b| a.0.0 == b.0.0).filter_map(|same| {
             let (name, id) = self.at_source.get(&same.first()?.0.0)?;
@@ -132,23 +132,23 @@ impl Topics {
             let (name, id) = self.at_source.get(topic)?;
             Some(ForgottenTopic::default().with_topic(name.clone()).with_topic_id(id.0).with_partitions(vec![index.0]))
         });
-        mirrors_fetch()
-            .with_max_wait_ms(MAX_WAIT_MS)
-            .with_min_bytes(1)
-            .with_max_bytes(bytes_per_second.map_or(MAX_BYTES, |rate| MAX_BYTES.min(rate / 4)) as i32)
+        mirrors_fetch(pace)
             .with_session_id(request.session_id)
             .with_session_epoch(request.epoch)
             .with_topics(topics.collect())
             .with_forgotten_topics_data(forgotten.collect())
     }
 
-    /// Reads from each partition at the given offset, up to the given number of bytes. The fetch does not wait for new
-    /// records, and uses no session.
+    /// Reads from each partition at the given offset, up to the given number of bytes. The fetch uses no session.
+    ///
+    /// Returns `None` if the source has withheld the records because of a quota. In either case, the call returns only
+    /// when the next fetch may be sent.
     pub async fn read(
         &self,
         connection: &mut Connection,
         wanted: &[(&Route, Offset, usize)],
-    ) -> Result<BTreeMap<TopicIdPartition, PartitionData>> {
+        pace: &Pace,
+    ) -> Result<Option<BTreeMap<TopicIdPartition, PartitionData>>> {
         let mut topics = Vec::new();
         for same in wanted.chunk_by(|a, b| a.0.partition.topic_id == b.0.partition.topic_id) {
             let partitions = same.iter().map(|(route, from, bytes)| {
@@ -162,11 +162,17 @@ impl Topics {
             let topic = FetchTopic::default().with_topic(topic_name(&route.partition.id.topic));
             topics.push(topic.with_topic_id(route.source_id.0).with_partitions(partitions.collect()));
         }
-        let request = mirrors_fetch().with_max_bytes(MAX_BYTES as i32).with_topics(topics);
+        let request = mirrors_fetch(pace).with_topics(topics);
         let response = connection.call_with_idle_timeout(&request, 3 * TIMEOUT).await;
         let response = response.map_err(|error| ClientError::Connection(error.to_string()))?;
         client::error::check(response.error_code, None)?;
-        Ok(self.partitions(response).collect_map())
+        let cost = Cost::of(&response);
+        pace.wait_after(cost, monotonic()).await;
+        let partitions = self.partitions(response);
+        if partitions.is_empty() && cost.throttle_ms > 0 {
+            return Ok(None);
+        }
+        Ok(Some(partitions.collect_map()))
     }
 
     pub fn partitions(&self, response: FetchResponse) -> Vec<(TopicIdPartition, PartitionData)> {

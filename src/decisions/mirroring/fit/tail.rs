@@ -1,0 +1,283 @@
+//! Compares the last records of a copy with the source's records at the same offsets.
+//!
+//! Leader epochs cannot show that a source was restored from a snapshot, because such a source uses the same epochs
+//! again. For example, the copy has the offsets 0 to 19, the source is restored to offset 10, and producers write 15
+//! more records. A fetch from offset 20 then succeeds, although the offsets 10 to 19 hold other records.
+//!
+//! A restored log differs from the copy at every offset after the snapshot, so it is enough to look at the copy's end.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use bytes::Bytes;
+use model::batch::{Batch, BatchError, Batches, crc32c, for_each_record};
+use model::{Offset, ProducerId, Timestamp};
+
+use super::MAX_BYTES;
+
+/// The search for the last batch with data records gives up after this many reads.
+const MAX_READS: usize = 500;
+/// Only this many records of a batch are remembered, so that the tails of all partitions fit in memory together.
+const MAX_RECORDS_PER_BATCH: usize = 100;
+
+/// The result of comparing a [`Tail`] with the source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fit {
+    /// The source has a data record of the tail, reaches the end of the copy, and differs nowhere in between.
+    Same,
+    /// The source has another record at some offset of the tail.
+    Different,
+    /// The records cannot be compared, for example because compaction or retention has removed them.
+    Unknown,
+}
+
+/// What is compared of a record. Keys and values are represented by their checksums.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Fingerprint {
+    Data {
+        timestamp: Timestamp,
+        key: Option<u32>,
+        value: Option<u32>,
+    },
+    /// The key of a marker says whether it commits or aborts. The timestamp is left out, because a restored source may
+    /// write a marker again, with the same meaning.
+    Marker {
+        producer_id: ProducerId,
+        key: Option<u32>,
+    },
+}
+
+/// The *tail* of a copy: its last batch with data records, and the transaction markers after that batch.
+///
+/// A different marker proves that the logs differ. An equal marker proves nothing, because one producer may commit two
+/// different transactions at the same offset.
+#[derive(Debug)]
+pub struct Tail {
+    records: BTreeMap<Offset, Fingerprint>,
+    /// The offsets that have not been compared yet.
+    left: Range<Offset>,
+    size_bytes: usize,
+    has_equal_data: bool,
+    has_difference: bool,
+}
+
+impl Tail {
+    /// Reads the tail of a log that has these offsets. `batch_at` returns the batch that ends at an offset, no bytes if
+    /// compaction has removed that batch, or `None` if the log cannot be read there.
+    pub fn read(offsets: Range<Offset>, mut batch_at: impl FnMut(Offset) -> Option<Bytes>) -> Self {
+        let mut tail = Self {
+            records: BTreeMap::new(),
+            left: offsets.end..offsets.end,
+            size_bytes: 0,
+            has_equal_data: false,
+            has_difference: false,
+        };
+        let mut offset = offsets.end.plus(-1);
+        for _ in 0..MAX_READS {
+            if offset < offsets.start {
+                break;
+            }
+            let Some(bytes) = batch_at(offset) else { break };
+            if bytes.is_empty() {
+                offset = offset.plus(-1);
+                continue;
+            }
+            let Ok(batch) = Batch::first(&bytes) else { break };
+            let Ok(records) = fingerprints(&batch) else { break };
+            tail.size_bytes += batch.len();
+            if let Some((last, _)) = records.last() {
+                tail.left.start = offsets.start.max(*last);
+                tail.records.extend(records.iter().rev().take(MAX_RECORDS_PER_BATCH).copied());
+                if !batch.is_control() {
+                    break;
+                }
+            }
+            offset = batch.base_offset().plus(-1);
+        }
+        tail
+    }
+
+    /// Returns the offset at which the source must be read next, or `None` if the comparison is done.
+    pub fn next_offset(&self) -> Option<Offset> {
+        if self.has_difference || self.left.is_empty() { None } else { Some(self.left.start) }
+    }
+
+    /// Returns the size of the tail's batches. A source with the same records needs no more bytes to send them.
+    pub fn size_bytes(&self) -> usize {
+        self.size_bytes
+    }
+
+    /// Leaves out the offsets below the source's log start offset.
+    pub fn start_at(&mut self, source_start: Offset) {
+        self.left.start = self.left.start.max(source_start);
+    }
+
+    /// Compares the whole batches that the source has sent for [`Tail::next_offset`]. They are compared record by
+    /// record, because either side may have been compacted, and some sources group the same records into different
+    /// batches for each fetch.
+    ///
+    /// # Errors
+    /// A batch is damaged.
+    pub fn compare(&mut self, bytes: &[u8]) -> Result<(), BatchError> {
+        for batch in Batches::new(bytes) {
+            let batch = match batch {
+                Err(BatchError::Truncated) => break,
+                batch => batch?,
+            };
+            for (offset, theirs) in fingerprints(&batch)? {
+                match self.records.get(&offset) {
+                    Some(own) if *own != theirs => self.has_difference = true,
+                    Some(Fingerprint::Data { .. }) => self.has_equal_data = true,
+                    Some(Fingerprint::Marker { .. }) | None => {}
+                }
+            }
+            self.left.start = self.left.start.max(batch.next_offset());
+        }
+        Ok(())
+    }
+
+    /// Returns what the comparison has shown so far.
+    pub fn fit(&self) -> Fit {
+        if self.has_difference {
+            Fit::Different
+        } else if self.has_equal_data && self.left.is_empty() {
+            Fit::Same
+        } else {
+            Fit::Unknown
+        }
+    }
+}
+
+fn fingerprints(batch: &Batch<'_>) -> Result<Vec<(Offset, Fingerprint)>, BatchError> {
+    batch.check_crc()?;
+    let mut all = Vec::new();
+    for_each_record(batch, MAX_BYTES, |record| -> Result<(), BatchError> {
+        let key = record.key.map(crc32c);
+        let fingerprint = if batch.is_control() {
+            Fingerprint::Marker { producer_id: batch.producer_id(), key }
+        } else {
+            let timestamp = batch.timestamp_of(record.timestamp_delta);
+            Fingerprint::Data { timestamp, key, value: record.value.map(crc32c) }
+        };
+        all.push((batch.base_offset().plus(i64::from(record.offset_delta)), fingerprint));
+        Ok(())
+    })?;
+    Ok(all)
+}
+
+#[cfg(test)]
+mod tests {
+    use model::batch::{BatchBuilder, BatchSettings, ControlRecordType, empty_batch_header};
+
+    use super::*;
+
+    /// Builds a log from words, each of which is a batch. `+` commits, `-` aborts, `_` is a batch that compaction has
+    /// emptied, and `.` is one that it has removed. In any other word, each letter is a record, and `_` a removed one.
+    fn log(words: &str) -> Vec<Bytes> {
+        let mut batches = Vec::new();
+        let mut base_offset = Offset(0);
+        for word in words.split_whitespace() {
+            let marker = match word {
+                "+" => Some(ControlRecordType::Commit),
+                "-" => Some(ControlRecordType::Abort),
+                _ => None,
+            };
+            let mut batch = BatchBuilder::new(BatchSettings {
+                base_offset,
+                is_control: marker.is_some(),
+                last_offset_delta: Some(word.len() as i32 - 1),
+                ..BatchSettings::default()
+            });
+            base_offset = base_offset.plus(word.len() as i64);
+            if word == "." {
+                continue;
+            }
+            if let Some(marker) = marker {
+                batch.append(Some(&marker.key()[..]), Some(&[0_u8; 6][..]), &[], Timestamp(1));
+            }
+            for letter in word.bytes().filter(u8::is_ascii_alphabetic) {
+                batch.append(None, Some(&[letter][..]), &[], Timestamp(1));
+            }
+            if word == "_" {
+                batch.append(None, None, &[], Timestamp(1));
+                let header = empty_batch_header(&Batch::first(&batch.build().unwrap()).unwrap());
+                batches.push(Bytes::copy_from_slice(&header));
+            } else {
+                batches.push(batch.build().unwrap());
+            }
+        }
+        batches
+    }
+
+    fn last_offset(batch: &[u8]) -> Offset {
+        Batch::first(batch).unwrap().last_offset()
+    }
+
+    fn tail_of(words: &str) -> Tail {
+        let batches = log(words);
+        let end = last_offset(batches.last().unwrap()).plus(1);
+        let batch_at = |offset| batches.iter().find(|batch| last_offset(batch) == offset).cloned();
+        Tail::read(Offset(0)..end, |offset| Some(batch_at(offset).unwrap_or_default()))
+    }
+
+    /// Compares with a source that sends one batch at a time.
+    fn fit(copy: &str, source: &str) -> Fit {
+        let source = log(source);
+        let mut tail = tail_of(copy);
+        while let Some(next) = tail.next_offset()
+            && let Some(batch) = source.iter().find(|batch| last_offset(batch) >= next)
+        {
+            tail.compare(batch).unwrap();
+        }
+        tail.fit()
+    }
+
+    #[test]
+    fn only_equal_data_records_show_that_the_source_is_the_same() {
+        for (copy, source, expected) in [
+            ("a bc", "a bc d", Fit::Same),
+            ("a bc", "ab cd", Fit::Same),
+            ("a bc", "a bx d", Fit::Different),
+            ("a b", "a + c", Fit::Different),
+            // Transactions.
+            ("a + b + -", "a + b + - c", Fit::Same),
+            ("a + b +", "a + x +", Fit::Different),
+            ("a + b +", "a + b -", Fit::Different),
+            ("a + b +", "a + b c", Fit::Different),
+            ("a + b +", "a + b", Fit::Unknown),
+            ("a + b +", "a + . +", Fit::Unknown),
+            // Compaction, at the source or in the copy.
+            ("a b", "a . c", Fit::Unknown),
+            ("a b", "a _ c", Fit::Unknown),
+            ("a bc", "a b_ d", Fit::Same),
+            ("a . _ +", "a b c +", Fit::Same),
+            ("a . _ +", "x b c +", Fit::Different),
+        ] {
+            assert_eq!(fit(copy, source), expected, "{copy} and {source}");
+        }
+    }
+
+    #[test]
+    fn the_search_for_data_records_is_bounded() {
+        let markers = " +".repeat(MAX_READS);
+        assert_eq!(tail_of(&format!("a{markers}")).next_offset(), Some(Offset(1)));
+        assert_eq!(fit(&format!("a{markers}"), &format!("x{markers}")), Fit::Unknown);
+    }
+
+    #[test]
+    fn records_that_have_expired_at_the_source_are_not_asked_for() {
+        let mut tail = tail_of("a b +");
+        tail.start_at(Offset(3));
+        assert_eq!((tail.next_offset(), tail.fit()), (None, Fit::Unknown));
+    }
+
+    #[test]
+    fn a_damaged_batch_of_the_source_is_no_difference() {
+        let mut tail = tail_of("a");
+        let mut batch = log("a")[0].to_vec();
+        let value_at = batch.len() - 2;
+        batch[value_at] = b'x';
+        assert!(tail.compare(&batch).is_err());
+        assert_eq!(tail.fit(), Fit::Unknown);
+    }
+}
