@@ -1,15 +1,21 @@
 //! Decides which configs of a topic are copied from the source.
 
+mod brokers;
+mod tiers;
+
 use std::collections::BTreeMap;
 
 use config::{NodeConfig, Scope, Settings};
 use model::InternalTopic;
 use sorting::Collect as _;
 
+pub use brokers::{CombinedConfigs, combine_configs};
+pub use tiers::tier_warning;
+
 /// The prefixes of the configs that are never copied, because they concern a cluster's own replicas and disks.
 const LOCAL: [&str; 7] = ["min.insync.", "unclean.", "leader.", "follower.", "flush.", "preallocate", "internal."];
-/// The prefixes of the configs for tiered storage. They are copied only when the topic is created, and only if this
-/// cluster has tiered storage.
+/// The prefixes of the configs for tiered storage. A new topic takes all of them, if this cluster has tiered storage.
+/// The module `tiers` decides about later changes.
 const TIERS: [&str; 2] = ["remote.", "local."];
 /// The configs that are copied even if the source topic only inherits them from a default. A different default in this
 /// cluster would delete or reject records.
@@ -62,6 +68,7 @@ pub fn config_changes(
             changes.insert(key.name.to_owned(), wanted);
         }
     }
+    tiers::add_changes(node, source, current.unwrap_or(&Settings::new()), &mut changes);
     if current.is_none() && topic == InternalTopic::Schemas.name() {
         let safe = [("flush.messages", "1"), ("unclean.leader.election.enable", "false")];
         changes.extend(safe.map(|(key, value)| (key.to_owned(), Some(value.to_owned()))));
@@ -71,11 +78,12 @@ pub fn config_changes(
 
 /// Splits config changes into parts that can be applied independently. All retention configs stay in one part, because
 /// a mix of old and new values could delete records that the source keeps under both its old and its new settings.
+/// The configs for tiered storage are in that part too, because a long retention without its tier would fill the disks.
 pub fn independent_changes(changes: &BTreeMap<String, Option<String>>) -> Vec<BTreeMap<String, Option<String>>> {
     let mut retention = BTreeMap::new();
     let mut parts = Vec::new();
     for (key, value) in changes.clone() {
-        if RETENTION.contains(&key.as_str()) {
+        if RETENTION.contains(&key.as_str()) || TIERS.iter().any(|prefix| key.starts_with(prefix)) {
             retention.insert(key, value);
         } else {
             parts.push([(key, value)].collect_map());
@@ -91,17 +99,27 @@ pub fn independent_changes(changes: &BTreeMap<String, Option<String>>) -> Vec<BT
 mod tests {
     use super::*;
 
+    pub fn pairs(text: &str) -> Settings {
+        Settings::from_iter(config::parse_properties(&text.replace(' ', "\n")).unwrap())
+    }
+
+    /// Returns the configs of a topic at the source: those that it sets itself, and those that it inherits.
+    pub fn source(own: &str, inherited: &str) -> SourceConfigs {
+        let mut configs = SourceConfigs::new();
+        for (text, is_own) in [(own, true), (inherited, false)] {
+            configs.extend(pairs(text).into_iter().map(|(key, value)| (key, (value, is_own))));
+        }
+        configs
+    }
+
     #[test]
     fn the_copy_keeps_records_as_long_as_the_source_and_has_its_own_replicas() {
         let node = NodeConfig::from_settings(config::preset::single_node()).unwrap();
-        let pairs = |text: &str| Settings::from_iter(config::parse_properties(&text.replace(' ', "\n")).unwrap());
-        let own = pairs("min.insync.replicas=3 compression.type=lz4 segment.bytes=100 remote.storage.enable=true");
-        let inherited = pairs("retention.ms=-1 retention.bytes=-1 segment.ms=5");
-        let source = [(own, true), (inherited, false)].into_iter();
-        let source = source.flat_map(|(all, is_own)| all.into_iter().map(move |(key, value)| (key, (value, is_own))));
+        let own = "min.insync.replicas=3 compression.type=lz4 segment.bytes=100 remote.storage.enable=true";
+        let source = source(own, "retention.ms=-1 retention.bytes=-1 segment.ms=5");
         let (defaults, current) = (pairs("retention.ms=7 retention.bytes=-1"), pairs("segment.ms=9 flush.ms=1"));
         assert_eq!(
-            format!("{:?}", config_changes(&node, &defaults, "t", &source.collect(), Some(&current))),
+            format!("{:?}", config_changes(&node, &defaults, "t", &source, Some(&current))),
             r#"{"compression.type": Some("lz4"), "retention.ms": Some("-1"), "segment.ms": None}"#
         );
     }

@@ -23,7 +23,7 @@ mod write_pauses;
 
 pub use changes::{Change, Changed, ComparedReplica, Leadership, TopicCopy};
 pub use comparison::Comparison;
-pub use configs::{SourceConfigs, config_changes, independent_changes};
+pub use configs::{CombinedConfigs, SourceConfigs, combine_configs, config_changes, independent_changes, tier_warning};
 pub use definition::{Definition, Filter, Selection, Settings, check_name};
 pub use deletes::{Backlog, DELETE_RETENTION, has_gaps};
 pub use field::{Fields, Message, Refusal, TAG};

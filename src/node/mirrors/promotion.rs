@@ -60,7 +60,7 @@ impl Mirror {
         if let Some(split) = sign_of_split(source, listing.received_at).await? {
             return Ok(Answer::Waiting(vec![split]));
         }
-        let mut reasons = self.copy_topics(source, &listing, &names, is_dry_run).await?;
+        let (mut reasons, topic_warnings) = self.copy_topics(source, &listing, &names, is_dry_run).await?;
         let partitions = self.partitions_at_source(&listing, &topics)?;
         let ends = source_offsets(source, &partitions, LATEST, false).await?;
         let still_since = monotonic();
@@ -76,6 +76,7 @@ impl Mirror {
 
         let here = &mut self.all.own_cluster().await?;
         let mut warnings = texts(status::lacking_deletes(&copies).chain(status::skips(&copies)));
+        warnings.extend(shortened(texts(topic_warnings)));
         warnings.extend(texts(write_pauses::warnings(here, &copies).await));
         let acls = self.copy_acls(source, here, &BTreeSet::new(), is_dry_run).await?;
         warnings.extend(texts(acls.withheld));
@@ -101,7 +102,7 @@ impl Mirror {
         // back by now, the check of the leaders below notices the change.
         reasons.extend(sign_of_split(source, listing.received_at).await?);
         let last_listing = self.list(source, None).await?;
-        let has_new_topics = names.is_empty() && !self.survey(source, &last_listing, false).await?.changes.is_empty();
+        let has_new_topics = names.is_empty() && self.survey(source, &last_listing, false).await?.has_news(&listing);
         if has_new_topics
             || self.left_to_promote(&names)? != topics
             || self.partitions_at_source(&last_listing, &topics)? != partitions
@@ -123,14 +124,14 @@ impl Mirror {
     }
 
     /// Makes the topics and their configs equal to the source's. Returns the reasons why the promotion must wait, if
-    /// they were not equal yet.
+    /// they were not equal yet, and the warnings about their configs.
     async fn copy_topics(
         &self,
         source: &mut Cluster,
         listing: &Listing,
         names: &[String],
         is_dry_run: bool,
-    ) -> Result<Vec<String>> {
+    ) -> Result<(Vec<String>, Vec<Notice>)> {
         let mut survey = self.survey(source, listing, true).await?;
         if !names.is_empty() {
             survey.keep_only(names);
@@ -139,12 +140,13 @@ impl Mirror {
             survey.changes.clear();
             survey.second_hand.clear();
         }
+        let warnings = std::mem::take(&mut survey.warnings);
         let (problems, has_changed) = self.apply(source, survey).await?;
         let mut reasons = texts(problems);
         if has_changed {
             reasons.push("topics or their configs are being copied".to_owned());
         }
-        Ok(reasons)
+        Ok((reasons, warnings))
     }
 
     fn left_to_promote(&self, names: &[String]) -> Result<BTreeSet<TopicName>> {

@@ -1,6 +1,9 @@
 //! Reads the configs of topics at the source.
+//!
+//! A broker fills in its own defaults for the configs that a topic does not set. Only the defaults of the brokers that
+//! have the topic's replicas act on its records, so those brokers are asked.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use client::cluster::Cluster;
 use client::protocol::string;
@@ -9,30 +12,91 @@ use config::ConfigSource;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use metadata::ResourceType;
-use mirroring::SourceConfigs;
+use mirroring::{CombinedConfigs, SourceConfigs, combine_configs};
 use model::{ErrorCode, TopicName};
 use sorting::Collect as _;
 
+use crate::source::Listing;
 use crate::{Result, TIMEOUT};
 
-/// The configs of topics, or why they cannot be read.
-pub struct Described(BTreeMap<String, Result<SourceConfigs, String>>);
+/// One broker's answer: the configs of each topic, or why they cannot be read.
+type Described = BTreeMap<String, Result<SourceConfigs, String>>;
 
-impl Described {
-    pub fn take(&mut self, topic: &str) -> Result<SourceConfigs, String> {
-        self.0.remove(topic).unwrap_or_else(|| Err("the source does not describe it".to_owned()))
-    }
+/// Reads the configs of the topics in a listing, some topics at a time.
+pub struct ConfigReader<'a> {
+    listing: &'a Listing,
+    /// The last answer of each broker, or why it did not answer.
+    answers: BTreeMap<i32, Result<Described>>,
 }
 
-/// Reads the configs of topics from any broker of the source.
-pub async fn configs_of(source: &mut Cluster, topics: &[TopicName]) -> Result<Described> {
-    Ok(described(source.call(&request(topics)).await?))
+impl<'a> ConfigReader<'a> {
+    pub fn new(listing: &'a Listing) -> Self {
+        Self { listing, answers: BTreeMap::new() }
+    }
+
+    /// Asks all brokers that have replicas of these topics. A broker that has failed to answer is not asked again,
+    /// because each attempt could take the whole timeout.
+    pub async fn ask(&mut self, source: &mut Cluster, topics: &[TopicName]) {
+        self.answers.retain(|_, answer| answer.is_err());
+        let mut by_broker = BTreeMap::<i32, Vec<TopicName>>::new();
+        for topic in topics {
+            for broker in self.brokers_of(topic) {
+                if !self.answers.contains_key(&broker) {
+                    by_broker.entry(broker).or_default().push(topic.clone());
+                }
+            }
+        }
+        let requests = Vec::from_iter(by_broker.iter().map(|(broker, topics)| (*broker, request(topics))));
+        let requests = requests.iter().map(|(broker, request)| (*broker, request)).collect();
+        for (broker, response) in source.call_brokers(requests).await {
+            self.answers.insert(broker, response.map(described));
+        }
+    }
+
+    /// Returns the configs of a topic that was just asked for, from the brokers that have answered. Fails with the
+    /// reason if none has.
+    pub fn take(&mut self, topic: &TopicName, is_new_copy: bool) -> Result<CombinedConfigs, String> {
+        let mut answers = Vec::new();
+        let mut problem = "no broker that has a replica of it is running at the source".to_owned();
+        for broker in self.brokers_of(topic) {
+            match self.answers.get_mut(&broker) {
+                Some(Ok(described)) => match take(described, topic) {
+                    Ok(configs) => answers.push((broker, configs)),
+                    Err(reason) => problem = reason,
+                },
+                Some(Err(error)) => problem = format!("its configs cannot be read: {error}"),
+                None => {}
+            }
+        }
+        if answers.is_empty() {
+            return Err(problem);
+        }
+        Ok(combine_configs(&answers, is_new_copy))
+    }
+
+    /// Returns the running brokers that have replicas of a topic. The leader of the first partition comes first.
+    fn brokers_of(&self, topic: &TopicName) -> Vec<i32> {
+        let mut seen = BTreeSet::new();
+        let mut brokers = Vec::new();
+        for partition in self.listing.topics.get(topic).into_iter().flat_map(|it| &it.partitions) {
+            for broker in std::iter::once(&partition.leader_id).chain(&partition.replica_nodes) {
+                if self.listing.brokers.contains_key(&broker.0) && seen.insert(broker.0) {
+                    brokers.push(broker.0);
+                }
+            }
+        }
+        brokers
+    }
 }
 
 /// Reads the configs of a topic from the given broker.
 pub async fn configs_at(broker: &mut Connection, topic: &TopicName) -> Result<SourceConfigs> {
     let response = client::cluster::call(broker, &request(std::slice::from_ref(topic)), TIMEOUT).await?;
-    described(response).take(topic).map_err(ClientError::Invalid)
+    take(&mut described(response), topic).map_err(ClientError::Invalid)
+}
+
+fn take(described: &mut Described, topic: &str) -> Result<SourceConfigs, String> {
+    described.remove(topic).unwrap_or_else(|| Err("the source does not describe it".to_owned()))
 }
 
 /// Builds the request. Its tagged field makes a source that runs Ottla also report whether each topic is itself a copy.
@@ -59,5 +123,5 @@ fn described(response: DescribeConfigsResponse) -> Described {
         };
         (result.resource_name.to_string(), configs)
     });
-    Described(described.collect_map())
+    described.collect_map()
 }

@@ -33,9 +33,10 @@ struct Steward {
     renewed_at: BTreeMap<TopicPartition, Instant>,
     problems: Vec<Notice>,
     offset_warnings: Vec<Notice>,
-    /// This field and the next hold the warnings of the last thorough round.
+    /// This field and the next two hold the warnings of the last thorough round.
     acl_warnings: BTreeSet<Notice>,
     config_warnings: Vec<Notice>,
+    topic_warnings: Vec<Notice>,
 }
 
 pub async fn run(mirror: Mirror) {
@@ -66,7 +67,7 @@ pub async fn run(mirror: Mirror) {
         }
         mirror.notes.problems.lock().clone_from(&steward.problems);
         let warnings = steward.acl_warnings.iter().chain(&steward.offset_warnings).chain(&steward.config_warnings);
-        *mirror.notes.warnings.lock() = warnings.take(MAX_PROBLEMS).cloned().collect();
+        *mirror.notes.warnings.lock() = warnings.chain(&steward.topic_warnings).take(MAX_PROBLEMS).cloned().collect();
         sleep(if has_changed { 5 * RETRY_PAUSE } else { mirror.refresh() }.min(mirror.refresh())).await;
     }
 }
@@ -77,6 +78,9 @@ impl Steward {
         let source = mirror.source(&mut self.source).await?;
         let listing = mirror.list(source, None).await?;
         let survey = mirror.survey(source, &listing, is_thorough).await?;
+        if is_thorough {
+            self.topic_warnings.clone_from(&survey.warnings);
+        }
         let new = survey.changes.iter().filter(|topic| mirror.all.metadata.topic_id(&topic.name).is_none());
         self.new_topics.extend(new.map(|topic| topic.name.clone()));
         let (problems, has_changed) = mirror.apply(source, survey).await?;

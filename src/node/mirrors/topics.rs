@@ -6,15 +6,15 @@ use config::{Resource, Settings};
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use metadata::{ConfigResource, Image};
 use mirroring::{
-    Change, DELETE_RETENTION, Definition, Misfit, Notice, PlannedTopic, SourceConfigs, State, Tag, TopicCopy,
-    config_changes, forbidding_rule, independent_changes, is_compacted_copy,
+    Change, CombinedConfigs, DELETE_RETENTION, Definition, Misfit, Notice, PlannedTopic, SourceConfigs, State, Subject,
+    Tag, TopicCopy, config_changes, forbidding_rule, independent_changes, is_compacted_copy, tier_warning,
 };
 use model::acl::AclOperation;
 use model::{InternalTopic, TopicId, TopicName};
 use sorting::Collect as _;
 
 use crate::source::{Listing, sign_of_split};
-use crate::source_configs::configs_of;
+use crate::source_configs::ConfigReader;
 use crate::{Mirror, Result, refused};
 
 /// The number of topics in one request.
@@ -28,15 +28,31 @@ pub struct Survey {
     /// The copies that still have to be marked as second-hand (copies of a copy), each with its name and its id in this
     /// cluster.
     pub second_hand: Vec<(String, TopicId)>,
+    /// Warnings about configs that do not simply follow the source's.
+    pub warnings: Vec<Notice>,
 }
 
 impl Survey {
+    /// Returns true if there is something to copy, or a topic that an earlier listing lacks. The configs of a topic
+    /// that was just created may not be readable yet, so the changes alone would miss it.
+    pub fn has_news(&self, earlier: &Listing) -> bool {
+        let is_new = |topic: &PlannedTopic| !earlier.topics.contains_key(&TopicName::from(topic.name.as_str()));
+        !self.changes.is_empty() || self.topics.iter().any(is_new)
+    }
+
     /// Leaves out all but these topics.
     pub fn keep_only(&mut self, names: &[String]) {
         self.topics.retain(|it| names.contains(&it.name));
         self.changes.retain(|it| names.contains(&it.name));
         self.second_hand.retain(|(name, _)| names.contains(name));
+        self.warnings.retain(|it| matches!(&it.subject, Subject::Topic(name) if names.contains(name)));
     }
+}
+
+/// Returns the configs that a topic in this cluster sets itself.
+fn own_configs(image: &Image, topic: &str) -> Option<Settings> {
+    let configs = image.config(&ConfigResource::topic(topic))?;
+    Some(configs.iter().map(|(key, value)| (key.clone(), value.clone())).collect_map())
 }
 
 impl Mirror {
@@ -56,19 +72,27 @@ impl Mirror {
             }
         });
         let defaults = self.defaults();
+        let node = self.all.metadata.config();
+        let mut reader = ConfigReader::new(listing);
         let mut survey = Survey::default();
         for chunk in selected.chunks(CHUNK) {
             let names = Vec::from_iter(chunk.iter().map(|(name, _)| (*name).clone()));
-            let mut described = configs_of(source, &names).await?;
+            reader.ask(source, &names).await;
             for (name, topic) in chunk {
-                let configs = self.check(image, name, topic).and(described.take(name));
+                let configs = self.check(image, name, topic).and(reader.take(name, image.topic(name).is_none()));
                 let partitions = topic.partitions.len();
                 survey.topics.push(PlannedTopic {
                     name: name.to_string(),
                     partitions,
                     problem: configs.as_ref().err().cloned(),
                 });
-                let Ok(configs) = configs else { continue };
+                let Ok(CombinedConfigs { configs, disagreements }) = configs else { continue };
+                survey.warnings.extend(disagreements.iter().map(|text| Notice::topic(name, text)));
+                if let Some(current) = own_configs(image, name)
+                    && let Some(text) = tier_warning(&node, &configs, &current)
+                {
+                    survey.warnings.push(Notice::topic(name, text));
+                }
                 if let Some(here) = image.topic(name)
                     && is_compacted_copy(&configs)
                     && Tag::of(image, name).is_some_and(|tag| !tag.is_second_hand)
@@ -123,9 +147,7 @@ impl Mirror {
     ) -> TopicCopy {
         let node = self.all.metadata.config();
         let name = client::leaders::name(topic);
-        let current = image.config(&ConfigResource::topic(&name));
-        let current: Option<Settings> =
-            current.map(|all| all.iter().map(|(key, value)| (key.clone(), value.clone())).collect_map());
+        let current = own_configs(image, &name);
         let at_source = topic.partitions.iter().map(|it| it.replica_nodes.len()).min().unwrap_or(1);
         // Never go below the default replication factor. In a new cluster, the topic then waits until enough brokers
         // have started.
@@ -156,10 +178,11 @@ impl Mirror {
         let published = self.all.metadata.published();
         let image = &published.image;
         let defaults = self.defaults();
+        let mut reader = ConfigReader::new(&listing);
         let mut copies = Vec::new();
         for chunk in Definition::topics(image, &self.name, names).map_err(refused)?.chunks(CHUNK) {
             let names = Vec::from_iter(chunk.iter().map(|(here, _)| here.name.clone()));
-            let mut described = configs_of(source, &names).await?;
+            reader.ask(source, &names).await;
             for (here, tag) in chunk {
                 let refusal = |cause: String| ClientError::Invalid(format!("{} is kept as it is: {cause}", here.name));
                 if tag.state.has_ended() {
@@ -167,7 +190,7 @@ impl Mirror {
                 }
                 let topic = listing.topics.get(&here.name).ok_or_else(|| refusal(Misfit::TopicGone.to_string()))?;
                 self.check(image, &here.name, topic).map_err(refusal)?;
-                let configs = described.take(&here.name).map_err(refusal)?;
+                let configs = reader.take(&here.name, false).map_err(refusal)?.configs;
                 let copy = self.copy_of(image, &defaults, topic, &configs);
                 copies.push((TopicCopy { replaces: Some(here.id.to_string()), ..copy }, here.id));
             }

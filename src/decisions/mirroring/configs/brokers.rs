@@ -1,0 +1,117 @@
+//! Combines what several brokers of the source say about the configs of one topic.
+//!
+//! The brokers disagree if one of them has different defaults, for example from a wrong template. That broker then
+//! compacts or shortens its own replica, while the other replicas keep everything. The copy must not lose records that
+//! any replica keeps.
+
+use std::collections::BTreeSet;
+
+use super::{SourceConfigs, VITAL};
+
+/// The configs for which a higher value keeps or accepts more records. A value of -1 means no limit.
+const LIMITS: [&str; 6] = [
+    "retention.ms",
+    "retention.bytes",
+    "delete.retention.ms",
+    "min.compaction.lag.ms",
+    "max.compaction.lag.ms",
+    "max.message.bytes",
+];
+
+/// The configs that a copy follows.
+#[derive(Debug, Default)]
+pub struct CombinedConfigs {
+    /// The configs. A config that is missing here stays as it is in the copy.
+    pub configs: SourceConfigs,
+    /// A warning for each config on which the brokers disagree.
+    pub disagreements: Vec<String>,
+}
+
+/// Combines the answers of brokers, each of which comes with the broker's id. If the brokers disagree on a limit, the
+/// highest value wins. Any other config on which they disagree is left out, unless the copy is new. A new copy takes
+/// the value in the first answer.
+pub fn combine_configs(answers: &[(i32, SourceConfigs)], is_new_copy: bool) -> CombinedConfigs {
+    let mut keys = BTreeSet::new();
+    for (_, configs) in answers {
+        keys.extend(configs.keys());
+    }
+    let mut combined = CombinedConfigs::default();
+    for key in keys {
+        let entries = Vec::from_iter(answers.iter().filter_map(|(broker, all)| Some((*broker, all.get(key)?))));
+        let (first_broker, first) = entries[0];
+        let is_copied = VITAL.contains(&key.as_str()) || entries.iter().any(|(_, (_, is_own))| *is_own);
+        let other = entries.iter().find(|(_, (value, _))| is_copied && !is_same_value(value, &first.0));
+        let Some((other_broker, other)) = other else {
+            combined.configs.insert(key.clone(), first.clone());
+            continue;
+        };
+        let chosen = if LIMITS.contains(&key.as_str()) {
+            entries.iter().map(|(_, entry)| *entry).max_by_key(|(value, _)| as_limit(value))
+        } else if is_new_copy {
+            Some(first)
+        } else {
+            None
+        };
+        let outcome = match chosen {
+            Some(entry) => {
+                combined.configs.insert(key.clone(), entry.clone());
+                format!("takes {}", entry.0)
+            }
+            None => "keeps its value".to_owned(),
+        };
+        combined.disagreements.push(format!(
+            "the source's brokers disagree on {key}: broker {first_broker} has {}, and broker {other_broker} has {}; \
+             the copy {outcome}",
+            first.0, other.0
+        ));
+    }
+    combined
+}
+
+/// Compares two values. The order within a list does not matter, so `compact,delete` equals `delete,compact`.
+fn is_same_value(a: &str, b: &str) -> bool {
+    let includes =
+        |list: &str, other: &str| other.split(',').all(|it| list.split(',').any(|own| own.trim() == it.trim()));
+    includes(a, b) && includes(b, a)
+}
+
+fn as_limit(value: &str) -> u64 {
+    match value.parse::<i64>() {
+        Ok(number) => u64::try_from(number).unwrap_or(u64::MAX),
+        Err(_) => 0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::source;
+    use super::*;
+
+    fn combine(defaults: [&str; 2], is_new_copy: bool) -> CombinedConfigs {
+        combine_configs(&[(1, source("", defaults[0])), (2, source("", defaults[1]))], is_new_copy)
+    }
+
+    #[test]
+    fn the_longest_retention_wins() {
+        let combined = combine(["retention.ms=9 retention.bytes=-1", "retention.ms=10 retention.bytes=5"], false);
+        assert_eq!(combined.configs, source("", "retention.ms=10 retention.bytes=-1"));
+        assert_eq!(
+            combined.disagreements[1],
+            "the source's brokers disagree on retention.ms: broker 1 has 9, and broker 2 has 10; the copy takes 10"
+        );
+    }
+
+    #[test]
+    fn only_a_new_copy_takes_a_policy_on_which_the_brokers_disagree() {
+        let defaults = ["cleanup.policy=compact", "cleanup.policy=delete"];
+        assert_eq!(combine(defaults, false).configs, SourceConfigs::new());
+        assert_eq!(combine(defaults, true).configs, source("", "cleanup.policy=compact"));
+    }
+
+    #[test]
+    fn defaults_that_all_brokers_share_follow_and_those_that_are_never_copied_may_differ() {
+        let first = "cleanup.policy=compact,delete segment.ms=1";
+        let combined = combine([first, "cleanup.policy=delete,compact segment.ms=2"], false);
+        assert_eq!((combined.configs, combined.disagreements), (source("", first), vec![]));
+    }
+}
