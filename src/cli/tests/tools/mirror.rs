@@ -1,6 +1,8 @@
 //! `ottla mirror`, between two brokers.
 
 mod groups;
+mod restores;
+mod settings;
 
 use super::shell::Shell;
 

@@ -1,0 +1,185 @@
+//! A mirror whose source is restored from a snapshot, and healthy sources that must not be mistaken for such a one.
+
+use client::cluster::CoordinatorType::Transaction;
+use client::protocol::{string, topic_name};
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{EndTxnRequest, InitProducerIdRequest, ProduceRequest, RequestHeader, TransactionalId};
+use kafka_protocol::protocol::{Encodable, Request};
+use model::batch::{BatchBuilder, BatchSettings};
+use model::{ProducerEpoch, ProducerId, Sequence};
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
+use tools::queries::Options;
+
+use super::super::test_port::free_port;
+use super::{Shell, mirrored};
+
+const VALUES: &str = "ottla consume t --from earliest --until latest -f '%v '";
+const KEYS: &str = "ottla consume t --from earliest --until latest -f '%k '";
+const DESCRIBE: &str = "ottla mirror describe m || true";
+const COMPACTED: &str = "ottla topic create t -p 1 --config cleanup.policy=compact --config delete.retention.ms=1 \
+                         --config segment.ms=1 --config min.cleanable.dirty.ratio=0";
+
+/// Starts a source on a port that it can take again after a restart.
+async fn start_source() -> Shell {
+    Shell::start(&[("listeners", &listeners(&format!("127.0.0.1:{}", free_port())))]).await
+}
+
+fn listeners(address: &str) -> String {
+    format!("PLAINTEXT://{address},CONTROLLER://127.0.0.1:0")
+}
+
+/// Stops the source, runs a line in its directory, and starts it at the same address.
+async fn while_down(source: Shell, line: &str) -> Shell {
+    let listeners = listeners(&source.address());
+    source.restart_after(line, &[("listeners", &listeners)]).await
+}
+
+async fn mirror_of(source: &Shell) -> Shell {
+    let here = Shell::start(&[]).await;
+    here.ok(&format!("ottla mirror create m --from {} --refresh 100ms", source.address()));
+    here
+}
+
+/// Commits one record to the topic `t` in a transaction, and waits until its marker is written.
+async fn commit(source: &Shell, value: &str) {
+    let options = Options { bootstrap_server: vec![source.address()], ..Options::default() };
+    let mut cluster = tools::queries::connect(&options).await.unwrap();
+    let id = TransactionalId(string("writer"));
+    let init =
+        InitProducerIdRequest::default().with_transactional_id(Some(id.clone())).with_transaction_timeout_ms(60_000);
+    let producer = cluster.call_coordinator(Transaction, "writer", &init, |it| it.error_code).await.unwrap();
+    let mut batch = BatchBuilder::new(BatchSettings {
+        producer_id: ProducerId(producer.producer_id.0),
+        producer_epoch: ProducerEpoch(producer.producer_epoch),
+        base_sequence: Sequence(0),
+        is_transactional: true,
+        ..BatchSettings::default()
+    });
+    batch.append(None, Some(value.as_bytes()), &[], host::clock::now());
+    let topic = client::leaders::topics(&mut cluster, &["t".to_owned()]).await.unwrap().remove(0);
+    let records = PartitionProduceData::default().with_records(Some(batch.build().unwrap()));
+    let data = TopicProduceData::default().with_name(topic_name("t")).with_topic_id(topic.topic_id);
+    let produce = ProduceRequest::default()
+        .with_transactional_id(Some(id.clone()))
+        .with_acks(-1)
+        .with_timeout_ms(30_000)
+        .with_topic_data(vec![data.with_partition_data(vec![records])]);
+    let produced = cluster.call_until_loaded(1, &produce, |it| it.responses[0].partition_responses[0].error_code).await;
+    assert_eq!(produced.unwrap().responses[0].partition_responses[0].error_code, 0);
+    let end = EndTxnRequest::default()
+        .with_transactional_id(id)
+        .with_producer_id(producer.producer_id)
+        .with_producer_epoch(producer.producer_epoch)
+        .with_committed(true);
+    // The tools never end a transaction, so their client cannot send this request.
+    let header = RequestHeader::default().with_request_api_key(EndTxnRequest::KEY).with_request_api_version(5);
+    let mut frame = Vec::new();
+    header.encode(&mut frame, 2).unwrap();
+    end.encode(&mut frame, 5).unwrap();
+    let mut stream = TcpStream::connect(source.address()).await.unwrap();
+    stream.write_u32(frame.len() as u32).await.unwrap();
+    stream.write_all(&frame).await.unwrap();
+    source.until("ottla txn describe writer", |shown| shown.contains("CompleteCommit"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_source_with_the_same_last_marker_fails_the_copy_until_its_own_disk_returns() {
+    let source = start_source().await;
+    source.ok("ottla topic create t -p 1");
+    commit(&source, "a").await;
+    let source = while_down(source, "cp -a data snapshot").await;
+    commit(&source, "undone").await;
+    let here = mirror_of(&source).await;
+    here.ok("ottla mirror describe m --wait && ottla mirror pause m");
+
+    // The restored log gets the same length, the same leader epochs and the same last marker as the copy.
+    let source = while_down(source, "mv data original && mv snapshot data").await;
+    commit(&source, "other").await;
+    here.fails("ottla mirror resume m && ottla mirror promote m", "the source has other records than the copy");
+    commit(&source, "later").await;
+    let here = here.restart().await;
+    here.until(DESCRIBE, |shown| shown.contains("the source has other records than the copy"));
+    assert_eq!(here.ok(VALUES), "a undone ");
+
+    here.ok("ottla mirror pause m");
+    let source = while_down(source, "rm -r data && mv original data").await;
+    commit(&source, "b").await;
+    here.ok("ottla mirror resume m");
+    here.until(VALUES, |copy| copy == "a undone b ");
+    here.ok("ottla mirror promote m");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_of_lost_records_is_kept_after_a_restart_although_the_sources_start_has_passed_it() {
+    let source = start_source().await;
+    source.ok("for t in t u; do ottla topic create $t -p 1 && seq 3 | ottla produce $t; done");
+    let here = mirror_of(&source).await;
+    here.ok("ottla mirror describe m --wait");
+    let source = while_down(source, "rm -r data/t-0").await;
+    here.until("grep -rl starts.diverged data/__cluster_metadata-0", |_| true);
+
+    here.ok("ottla mirror pause m");
+    source.ok("for t in t u; do seq 9 | ottla produce $t && ottla topic trim $t --to-offset 7; done");
+    let here = here.restart().await;
+    here.until(DESCRIBE, |shown| shown.contains("t:0 has failed"));
+    here.ok("ottla mirror resume m");
+    // The healthy topic skips in the same fetches in which the failed one would.
+    here.until("ottla consume u --from earliest --until latest", |copy| copy.starts_with("5\n"));
+    assert_eq!(here.ok(VALUES), "1 2 3 ");
+    here.fails("ottla mirror promote m", "the source has lost records");
+    here.ok("ottla mirror refill m --topic t");
+    here.until(VALUES, |copy| copy == "8 9 ");
+    here.ok("ottla mirror promote m");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_goes_on_although_the_source_has_compacted_its_last_record_away() {
+    let setup = format!("{COMPACTED} && echo key:old | ottla produce t -k :");
+    let (source, here) = mirrored(&setup, &[("log.cleaner.backoff.ms", "10")]).await;
+    here.ok("ottla mirror describe m --wait && ottla mirror pause m");
+    source.until(&format!("echo key:new | ottla produce t -k : && {VALUES}"), |left| !left.contains("old"));
+    here.ok("ottla mirror resume m && ottla mirror promote m");
+    assert!(here.ok(VALUES).ends_with("new "));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_goes_on_whether_or_not_the_tier_with_its_last_record_answers() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = dir.path().join("store").display().to_string();
+    let source = Shell::start(&[
+        ("remote.log.storage.system.enable", "true"),
+        ("ottla.remote.storage.url", &format!("file://{store}")),
+        ("remote.log.manager.task.interval.ms", "50"),
+        ("rlmm.config.remote.log.metadata.topic.num.partitions", "1"),
+        ("log.initial.task.delay.ms", "0"),
+        ("log.retention.check.interval.ms", "50"),
+    ])
+    .await;
+    source.ok("ottla topic create t -p 1 --config remote.storage.enable=true --config local.retention.bytes=1 \
+               --config segment.ms=1 && echo 0 | ottla produce t");
+    let here = mirror_of(&source).await;
+    here.until(DESCRIBE, |shown| shown.contains("this cluster has no store"));
+    here.until(VALUES, |copy| copy == "0 ");
+    for (last, outage) in [(0, "true".to_owned()), (1, format!("mv {store} {store}.gone && touch {store}"))] {
+        here.ok("ottla mirror pause m");
+        source.ok(&format!("echo {} | ottla produce t", last + 1));
+        source.until(&format!("test ! -e data/t-0/{last:020}.log"), |_| true);
+        source.ok(&outage);
+        here.ok("ottla mirror resume m");
+        here.until(VALUES, |copy| copy.ends_with(&format!("{last} {} ", last + 1)));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_quota_at_the_source_only_slows_the_comparisons_down() {
+    let large = "for key in gone b c d; do printf \"$key:%0100000d\\n\" 1 | ottla produce t -k :; done";
+    let settings = [("log.cleaner.backoff.ms", "10"), ("quota.window.num", "2")];
+    let (source, here) = mirrored(&format!("{COMPACTED} && {large}"), &settings).await;
+    here.ok("ottla mirror describe m --wait && ottla mirror pause m");
+    source.ok("echo gone:- | ottla produce t -k : --null-marker -");
+    source.until(&format!("echo kept:1 | ottla produce t -k : && {KEYS}"), |left| !left.contains("gone"));
+    source.ok("ottla quota set --client ottla-mirror consumer_byte_rate=150000");
+    here.ok("ottla mirror resume m && ottla mirror promote m --max-wait 1m");
+    assert!(here.ok(KEYS).starts_with("b c d kept "));
+}
