@@ -32,6 +32,7 @@ mod compatibility;
 mod content;
 mod deletes;
 mod error;
+mod ids;
 mod index;
 mod loss;
 mod matching;

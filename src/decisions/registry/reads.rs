@@ -143,7 +143,7 @@ impl<'a> Turn<'a> {
         let version = self.by_id(id)?;
         let mut shown = self.show(version, &["id"])?;
         if self.request.flag("fetchMaxId") {
-            shown["maxId"] = self.state.upkeep.highest_id(&version.subject.context()).into();
+            shown["maxId"] = self.state.upkeep.ids.highest(&version.subject.context()).into();
         }
         Ok(shown)
     }

@@ -235,7 +235,7 @@ impl Turn<'_> {
         if let Some(same) = self.state.with_guid_in(context.clone(), content.guid()).find(|it| it.content == *content) {
             return Ok(same.id);
         }
-        let next = self.state.upkeep.highest_id(&context).checked_add(1);
+        let next = self.state.upkeep.ids.highest(&context).checked_add(1);
         next.ok_or_else(|| Code::NotPermitted.with(format!("{context} has used up its ids")))
     }
 
@@ -246,9 +246,10 @@ impl Turn<'_> {
         if self.state.with_guid(version.guid).next().is_some_and(|other| other.content.text != version.content.text) {
             return Err(Code::InvalidSchema.with(format!("the guid {} belongs to another schema", version.guid)));
         }
-        let (context, upkeep) = (version.subject.context(), &self.state.upkeep);
+        let context = version.subject.context();
         if !context.is_in_default_context() && !self.state.contexts.contains(&context) {
-            if upkeep.highest_id(&context) == 0 && upkeep.context_count() >= MAX_CONTEXTS {
+            let with_ids = &self.state.upkeep.ids.ever;
+            if !with_ids.contains_key(&context) && with_ids.size() >= MAX_CONTEXTS {
                 return Err(Code::NotPermitted.with(format!("a registry may have {MAX_CONTEXTS} contexts")));
             }
             let value = json!({"tenant": "default", "context": context.context_name()});

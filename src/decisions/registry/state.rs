@@ -39,7 +39,7 @@ impl State {
     /// marked as taken.
     pub fn replay(&mut self, key_bytes: &[u8], value: Option<&[u8]>, timestamp: i64) -> bool {
         let Some(key) = Key::decode(key_bytes) else {
-            self.upkeep.note_id(&Subject::default(), value.and_then(salvage_id).unwrap_or(0));
+            self.upkeep.ids.note(&Subject::default(), value.and_then(salvage_id).unwrap_or(0));
             return false;
         };
         if key == Key::Other {
@@ -54,8 +54,8 @@ impl State {
         if let (false, Key::Schema(subject, number)) = (is_read, &key) {
             self.unreadable.insert_mut(subject.clone(), *self.unreadable.get(subject).unwrap_or(number).max(number));
             let context = subject.context();
-            let id = salvage_id(value).unwrap_or(self.upkeep.highest_id(&context).saturating_add(1));
-            self.upkeep.note_id(&context, id);
+            let id = salvage_id(value).unwrap_or(self.upkeep.ids.highest(&context).saturating_add(1));
+            self.upkeep.ids.note(&context, id);
         }
         is_read
     }
@@ -124,7 +124,7 @@ impl State {
         let (context, version) = (version.subject.context(), Arc::new(version));
         self.remove(&version.key());
         self.add_context(&context);
-        self.upkeep.note_id(&context, version.id);
+        self.upkeep.ids.note(&context, version.id);
         self.bytes += version_bytes(&version);
         self.index(&version, Some(&version));
     }

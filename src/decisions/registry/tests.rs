@@ -1,5 +1,6 @@
 //! Tests of the registry as a whole.
 
+mod ids;
 mod matching;
 mod memory;
 mod recorded;

@@ -11,6 +11,7 @@
 use serde_json::{Value, json};
 
 use crate::content::int;
+use crate::ids::Ids;
 use crate::index::Map;
 use crate::record::Key;
 use crate::{Object, Record, State, Subject};
@@ -20,8 +21,7 @@ const MAX_LEFTOVERS: usize = 500;
 
 #[derive(Clone, Default)]
 pub(crate) struct Upkeep {
-    /// The highest id that each context has ever had.
-    highest_ids: Map<Subject, i32>,
+    pub(crate) ids: Ids,
     /// The highest ids according to the topic's record of highest ids.
     stored_ids: Map<Subject, i32>,
     /// For each key, the spellings that have a value in the topic and differ from [`Key::encode`]'s.
@@ -33,26 +33,11 @@ pub(crate) struct Upkeep {
 }
 
 impl Upkeep {
-    pub(crate) fn highest_id(&self, context: &Subject) -> i32 {
-        self.highest_ids.get(context).copied().unwrap_or(0)
-    }
-
-    /// Returns the number of contexts that have ever had an id.
-    pub(crate) fn context_count(&self) -> usize {
-        self.highest_ids.size()
-    }
-
-    pub(crate) fn note_id(&mut self, context: &Subject, id: i32) {
-        if id > self.highest_id(context) {
-            self.highest_ids.insert_mut(context.clone(), id);
-        }
-    }
-
     pub(crate) fn read_highest_ids(&mut self, members: &Object) -> Option<()> {
         self.forget_stored_ids();
         for (name, id) in members.get("highestIds")?.as_object()? {
             let (context, id) = (Subject::of_context(name), int(id)?);
-            self.note_id(&context, id);
+            self.ids.note(&context, id);
             self.stored_ids.insert_mut(context, id);
         }
         Some(())
@@ -67,7 +52,7 @@ impl Upkeep {
     }
 
     pub(crate) fn only_ids(&self) -> Self {
-        Self { highest_ids: self.highest_ids.clone(), ..Self::default() }
+        Self { ids: self.ids.for_replay(), ..Self::default() }
     }
 
     pub(crate) fn note_cleared(&mut self, key: Key) {
@@ -97,13 +82,13 @@ impl Upkeep {
 impl State {
     /// Returns the housekeeping records that are due. No request asks for them, and they do not change any answer.
     pub fn upkeep(&self) -> Vec<Record> {
-        let Upkeep { highest_ids, stored_ids, spellings, leftovers, cleared } = &self.upkeep;
+        let Upkeep { ids, stored_ids, spellings, leftovers, cleared } = &self.upkeep;
         let keys = leftovers.iter().take(MAX_LEFTOVERS).filter_map(|key| spellings.get(key)).flatten();
         let mut records = Vec::from_iter(keys.map(|key| Record { key: key.clone(), value: None }));
         records.extend(cleared.iter().take(MAX_LEFTOVERS).map(Key::tombstone));
         let is_kept =
             |(context, id)| stored_ids.get(context) == Some(id) || self.with_id(context, *id).next().is_some();
-        if !highest_ids.iter().all(is_kept) {
+        if !ids.ever.iter().all(is_kept) {
             records.push(self.highest_ids());
         }
         records
@@ -111,7 +96,7 @@ impl State {
 
     /// Returns the record that stores the highest id of each context, so that no id is given out again.
     pub fn highest_ids(&self) -> Record {
-        let ids: Value = self.upkeep.highest_ids.iter().map(|(context, id)| (context.context_name(), *id)).collect();
+        let ids: Value = self.upkeep.ids.ever.iter().map(|(context, id)| (context.context_name(), *id)).collect();
         Key::HighestIds.with(json!({"highestIds": ids}))
     }
 }

@@ -21,6 +21,7 @@ use client::{Address, Pool};
 use config::RegistryConfig;
 use host::task::BoxFuture;
 use host::troubles::Trouble;
+use mirroring::{State, Tag};
 use model::{InternalTopic, NodeId};
 use registry::{Code, Error};
 use replicas::{Contacts, ReplicaManager};
@@ -211,9 +212,7 @@ impl SchemaRegistry {
             controller::create_schemas(controllers, &metadata.config(), brokers).await.map_err(Failure::unavailable)?;
             return Err(Failure::unavailable("it is being created"));
         };
-        if self.is_mirrored() {
-            return Err(Code::NotPermitted.with(format!("a mirror copies {TOPIC}, so the registry only reads")).into());
-        }
+        self.check_not_mirrored()?;
         self.copy.check_policy()?;
         let answer = if source.leader == metadata.id() {
             let end = self.writer.at_end(&self.copy).await?;
@@ -247,10 +246,22 @@ impl SchemaRegistry {
         Ok(answer)
     }
 
-    fn is_mirrored(&self) -> bool {
-        self.connector
-            .metadata
-            .with_image(|image| mirroring::Tag::of(image, TOPIC).is_some_and(|it| !it.state.has_ended()))
+    /// Fails unless the topic takes the registry's writes.
+    fn check_not_mirrored(&self) -> Result<(), Failure> {
+        match self.connector.metadata.with_image(|image| Tag::of(image, TOPIC).map(|tag| tag.state)) {
+            None | Some(State::Stopped) => Ok(()),
+            // An id that is chosen before the stop record is in the log would not have jumped ahead.
+            Some(State::Stopping) => Err(Failure::unavailable("its mirror is stopping")),
+            Some(State::Mirroring | State::Paused) => {
+                Err(Code::NotPermitted.with(format!("a mirror copies {TOPIC}, so the registry only reads")).into())
+            }
+        }
+    }
+
+    /// Returns the contexts whose ids are too high to jump ahead when a mirror of the topic stops.
+    pub fn contexts_without_room(&self) -> Vec<String> {
+        let state = self.copy.loaded().unwrap_or_default().state;
+        state.contexts_without_room().into_iter().map(str::to_owned).collect()
     }
 
     fn address_of(&self, node: NodeId) -> Option<Address> {
@@ -286,7 +297,10 @@ impl SchemaRegistry {
 
     async fn follow_once(&self) -> Result<(), Failure> {
         let view = self.copy.current().await?;
-        let Some(source) = view.source.filter(|_| !view.is_kept && !self.is_mirrored()) else { return Ok(()) };
+        let Some(source) = view.source else { return Ok(()) };
+        if view.is_kept || self.check_not_mirrored().is_err() {
+            return Ok(());
+        }
         self.copy.check_policy()?;
         if source.leader == self.connector.metadata.id() && !view.state.upkeep().is_empty() {
             let end = self.writer.at_end(&self.copy).await?;

@@ -7,11 +7,12 @@ use config::{Scope, TopicConfig, valid_overrides};
 use host::clock::{Instant, monotonic};
 use host::sync::Mutex;
 use metadata::{ConfigResource, Image};
-use model::batch::{BatchError, Batches, payload};
+use model::batch::{BatchError, Batches, ControlRecord, payload};
 use model::{InternalTopic, NodeId, Offset, PartitionIndex};
 use registry::{Code, Error, State};
 use replicas::Partitions;
 use replicas::remote::{Bound, MetadataReader, Position, Read, Source};
+use replication::producers::END_OF_MIRROR;
 use sorting::Collect as _;
 
 use super::TOPIC;
@@ -64,8 +65,14 @@ impl View {
                 continue;
             }
             batch.check_crc()?;
-            for record in payload(&batch, MAX_DECOMPRESSED_BYTES)?.records().filter(|_| !batch.is_control()) {
+            for record in payload(&batch, MAX_DECOMPRESSED_BYTES)?.records() {
                 let record = record?;
+                if batch.is_control() {
+                    if ControlRecord::of(&record).is_ok_and(|control| control.kind == END_OF_MIRROR) {
+                        self.replay_stop_record();
+                    }
+                    continue;
+                }
                 let time = batch.timestamp_of(record.timestamp_delta);
                 if !self.state.replay(record.key.unwrap_or_default(), record.value, time.0) {
                     let offset = batch.base_offset().plus(record.offset_delta.into());
@@ -75,6 +82,16 @@ impl View {
             self.position = Position { offset: batch.next_offset(), last_epoch: Some(batch.leader_epoch()) };
         }
         Ok(self)
+    }
+
+    fn replay_stop_record(&mut self) {
+        for context in self.state.contexts_without_room() {
+            tracing::warn!(
+                context,
+                "the schema ids are too high to jump ahead, so the mirror's source may give out the same ids"
+            );
+        }
+        self.state.replay_stop_record();
     }
 }
 

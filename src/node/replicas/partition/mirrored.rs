@@ -5,7 +5,7 @@
 //! any copied one.
 
 use model::batch::{Batch, BatchError, EndTransactionMarker, LEADER_EPOCH_AT};
-use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
+use model::{ErrorCode, InternalTopic, LeaderEpoch, Offset, Timestamp};
 use replication::producers::end_of_mirror;
 use replication::validate::Writers;
 use storage::log::{AppendError, Beginning, Log, LogAppendInfo};
@@ -53,7 +53,8 @@ impl Partition {
 
     /// Ends the mirroring of this partition: aborts the open transactions that were copied, and makes all replicas
     /// forget the source cluster's producers. Returns the append and the number of aborted transactions. A log that
-    /// never had a record stays empty.
+    /// never had a record stays empty, except that of `_schemas`: the schema registry needs the stop record to keep its
+    /// ids apart from the source's.
     ///
     /// `skipped_to` is the offset to which the mirror has jumped because the source had deleted the records below it.
     /// Some replica may have started its log over at that offset, and would never fetch a record below it. So if this
@@ -77,9 +78,11 @@ impl Partition {
             }
             let (end, batches, mut bytes) = (log.end_offset(), last_batches(log, now)?, Vec::new());
             aborted = batches.len() - 1;
-            for (offset, batch) in (end.0..).zip(batches).filter(|_| end > Offset(0)) {
-                let (length, rest) = (&batch[8..LEADER_EPOCH_AT], &batch[LEADER_EPOCH_AT + 4..]);
-                bytes.extend([&offset.to_be_bytes()[..], length, &epoch.0.to_be_bytes(), rest].concat());
+            if end > Offset(0) || self.id.topic.as_str() == InternalTopic::Schemas.name() {
+                for (offset, batch) in (end.0..).zip(batches) {
+                    let (length, rest) = (&batch[8..LEADER_EPOCH_AT], &batch[LEADER_EPOCH_AT + 4..]);
+                    bytes.extend([&offset.to_be_bytes()[..], length, &epoch.0.to_be_bytes(), rest].concat());
+                }
             }
             let appended = log.append_as_follower(&bytes, epoch, now)?;
             assert_stopped(log, epoch, skipped_to);
