@@ -11,6 +11,7 @@ use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableT
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{CreateTopicsRequest, ProduceRequest};
 use metadata::{ConfigResource, Image};
+use mirroring::Tag;
 use model::{ErrorCode, NodeId, PartitionIndex};
 use parking_lot::Mutex;
 use replicas::ReplicaManager;
@@ -52,6 +53,8 @@ pub(super) struct DeadLetterQueues {
 enum Failure {
     /// A leader or the controller is not available.
     Temporary,
+    /// The topic is a copy that its mirror has not opened yet.
+    Mirrored { topic: String, mirror: String },
     /// The configuration of the group, the topic or the ACLs does not permit the write.
     Permanent(String),
 }
@@ -86,7 +89,7 @@ impl DeadLetterQueues {
     /// Writes one batch of dead letters, and returns the letters that need no further attempt:
     ///
     /// - on success, the letters that fitted into the batch, from the start of `letters`;
-    /// - after a temporary failure, none;
+    /// - after a temporary failure, or while the topic is a mirror's copy, none;
     /// - if the configuration does not permit the write, the letters that were refused.
     pub async fn send(&self, led: &LedPartition, mut letters: Vec<DeadLetter>) -> Vec<DeadLetter> {
         let sent = self.send_batch(led, &mut letters).await;
@@ -96,10 +99,18 @@ impl DeadLetterQueues {
         let subject = format!("{} in group {}", led.replica.id, led.key.group);
         match sent {
             Ok(sent) => {
+                Trouble::DeadLettersWaiting.end(&subject);
                 Trouble::DeadLetters.end(subject);
                 sent
             }
             Err(Failure::Temporary) => {
+                host::task::sleep(BACKOFF).await;
+                Vec::new()
+            }
+            Err(Failure::Mirrored { topic, mirror }) => {
+                let command = format!("ottla mirror promote {mirror} --topic {topic}");
+                let cause = format!("the topic {topic} is a mirror's copy until `{command}` opens it");
+                Trouble::DeadLettersWaiting.recurs(subject, cause, BACKOFF);
                 host::task::sleep(BACKOFF).await;
                 Vec::new()
             }
@@ -138,7 +149,12 @@ impl DeadLetterQueues {
         let response =
             self.peers.send(destination.leader, request, &has_moved).await.map_err(|_| Failure::Temporary)?;
         let partition = response.responses.first().and_then(|topic| topic.partition_responses.first());
-        check(partition.map(|partition| partition.error_code), &destination.settings.topic)?;
+        let code = partition.map(|partition| partition.error_code);
+        // Only a mirror's copy refuses records with this code. Its leader has not yet learned of the promotion.
+        if code == Some(ErrorCode::PolicyViolation.code()) {
+            return Err(Failure::Temporary);
+        }
+        check(code, &destination.settings.topic)?;
         Ok(covered)
     }
 
@@ -165,6 +181,9 @@ impl DeadLetterQueues {
         let get = |key: &str| published.image.config(&ConfigResource::topic(name))?.get(key);
         if !get(ENABLE).is_some_and(|value| is_true(value)) {
             return refuse(&format!("does not have {ENABLE}=true"));
+        }
+        if let Some(tag) = Tag::of(&published.image, name).filter(|tag| !tag.state.has_ended()) {
+            return Err(Failure::Mirrored { topic: name.clone(), mirror: tag.mirror.to_owned() });
         }
         let max_bytes = get("max.message.bytes").and_then(|value| value.trim().parse().ok());
         let max_bytes = usize::try_from(max_bytes.unwrap_or(config.server.message_max_bytes)).unwrap_or(0);
