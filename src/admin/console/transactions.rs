@@ -41,7 +41,9 @@ fn table(transactions: &[BlockingTransaction]) -> Markup {
             @match &it.transactional_id {
                 Some(id) => (id),
                 None => {
-                    @if it.is_hanging() { (layout::badge(Tone::Bad, "hanging")) } @else { "unknown, or hidden by ACLs" }
+                    @if it.is_hanging() { (layout::badge(Tone::Bad, "hanging")) }
+                    @else if it.is_copied { "copied from a mirror's source" }
+                    @else { "unknown, or hidden by ACLs" }
                     " " span.quiet { "producer " (it.producer.producer_id) }
                 }
             }

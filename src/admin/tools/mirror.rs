@@ -1,5 +1,6 @@
 //! `ottla mirror`: copies topics from another cluster, with their offsets (after KIP-1279).
 
+pub mod copies;
 pub mod create;
 pub mod describe;
 mod orders;

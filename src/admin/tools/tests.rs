@@ -121,7 +121,7 @@ async fn the_health_check_tolerates_unreadable_topic_configs() {
 async fn a_deleted_topic_has_no_hanging_transactions() {
     let mut cluster = mock(&[], with_dead_broker).await;
     let partitions = vec![model::TopicPartition::new("deleted", 0_i32)];
-    assert!(crate::txn::hanging::find(&mut cluster, partitions, 0).await.unwrap().is_empty());
+    assert!(crate::txn::hanging::find(&mut cluster, partitions, 0).await.unwrap().hanging.is_empty());
 }
 
 #[tokio::test]

@@ -13,6 +13,7 @@ use super::list;
 use super::producers;
 use crate::changes::Changes;
 use crate::error::{self, ToolError};
+use crate::mirror::copies;
 use crate::report::Report;
 
 /// InitProducerId needs a valid `transaction.timeout.ms`, although no transaction follows.
@@ -52,6 +53,10 @@ pub async fn abort(cluster: &mut Cluster, args: &AbortArgs) -> Result<Report, To
         let message = format!("no open transaction starts at offset {} of {partition}", args.start_offset);
         ToolError::kafka(ErrorCode::InvalidTxnState, message)
     })?;
+    if let Some(origin) = copies::running(cluster).await?.get(&args.topic) {
+        let message = format!("a mirror has copied this transaction, so {}", origin.advice(&args.topic));
+        return Err(ToolError::kafka(ErrorCode::PolicyViolation, message));
+    }
     let mut changes = Changes::new(args.dry_run);
     if args.dry_run {
         changes.add(partition.to_string(), crate::rights::alter_cluster(cluster).await);

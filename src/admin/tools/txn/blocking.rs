@@ -14,6 +14,7 @@ use super::hanging::MIN_AGE_MS;
 use super::producers::{self, Producer};
 use crate::completion;
 use crate::error::ToolError;
+use crate::mirror::copies;
 use crate::report::{Report, Table};
 use crate::selection::{self, TopicPartitions};
 use crate::time::format_datetime;
@@ -52,6 +53,9 @@ pub struct BlockingTransaction {
     /// True if all coordinators responded.
     #[serde(skip)]
     are_ids_complete: bool,
+    /// True if a running mirror has copied the transaction, so that only the mirror's source can end it.
+    #[serde(skip)]
+    pub is_copied: bool,
 }
 
 impl BlockingTransaction {
@@ -59,6 +63,7 @@ impl BlockingTransaction {
     /// should have timed out. A missing transactional id alone proves nothing, because ACLs may hide it.
     pub fn is_hanging(&self) -> bool {
         self.are_ids_complete
+            && !self.is_copied
             && self.transactional_id.is_none()
             && self.producer.last_timestamp_ms < host::clock::now().0 - MIN_AGE_MS
     }
@@ -110,12 +115,14 @@ pub async fn blocking(cluster: &mut Cluster, arguments: &[TopicPartitions]) -> R
     let mut open = producers::visible_producers(cluster, behind.keys().cloned()).await?;
     open.retain(|producer| producer.start_offset.is_some());
     let (mut ids, are_ids_complete) = producers::transactional_ids(cluster, &open).await?;
+    let copies = if open.is_empty() { BTreeMap::new() } else { copies::running(cluster).await? };
     let transaction = |producer: Producer| {
         let partition = TopicPartition::new(producer.topic.as_str(), producer.partition);
         let high_watermark = behind.get(&partition).copied().unwrap_or_default();
         let waiting = high_watermark - producer.start_offset.unwrap_or(high_watermark);
         let transactional_id = ids.remove(&(producer.producer_id, partition.to_string()));
-        BlockingTransaction { producer, waiting, transactional_id, are_ids_complete }
+        let is_copied = copies.contains_key(&producer.topic);
+        BlockingTransaction { producer, waiting, transactional_id, are_ids_complete, is_copied }
     };
     let mut transactions: Vec<BlockingTransaction> = open.into_iter().map(transaction).collect();
     transactions.order_by_key(|transaction| -transaction.waiting);

@@ -8,7 +8,8 @@ use model::TopicPartition;
 use super::producers::{self, Producer};
 use crate::completion;
 use crate::error::ToolError;
-use crate::report::Report;
+use crate::mirror::copies;
+use crate::report::{Report, note};
 use crate::selection::{self, TopicPartitions};
 use crate::time::parse_duration;
 
@@ -36,7 +37,22 @@ pub async fn list(cluster: &mut Cluster, args: &HangingArgs) -> Result<Report, T
         arguments => selection::select(cluster, arguments).await?.into_iter().collect(),
     };
     let cutoff_ms = now().0 - args.max_transaction_timeout;
-    Ok(producers::report(find(cluster, selected, cutoff_ms).await?))
+    let found = find(cluster, selected, cutoff_ms).await?;
+    for (Producer { topic, partition, producer_id, .. }, advice) in found.copied {
+        note(format!(
+            "{topic}-{partition}: a mirror has copied an open transaction of producer {producer_id}; {advice}"
+        ));
+    }
+    Ok(producers::report(found.hanging))
+}
+
+/// The producers with an old transaction that no coordinator of this cluster will end.
+#[derive(Default)]
+pub struct Found {
+    /// The producers whose transaction must be aborted here.
+    pub hanging: Vec<Producer>,
+    /// The producers whose transaction a running mirror has copied, each with advice on how to end it.
+    pub copied: Vec<(Producer, String)>,
 }
 
 /// Returns the producers whose open transaction on a partition is hanging. Skips producers that have written since the
@@ -44,11 +60,7 @@ pub async fn list(cluster: &mut Cluster, args: &HangingArgs) -> Result<Report, T
 ///
 /// # Errors
 /// A partition has no leader, or a coordinator does not respond.
-pub async fn find(
-    cluster: &mut Cluster,
-    partitions: Vec<TopicPartition>,
-    cutoff_ms: i64,
-) -> Result<Vec<Producer>, ToolError> {
+pub async fn find(cluster: &mut Cluster, partitions: Vec<TopicPartition>, cutoff_ms: i64) -> Result<Found, ToolError> {
     let mut open = producers::producers(cluster, partitions).await?;
     open.retain(|producer| producer.start_offset.is_some() && producer.last_timestamp_ms < cutoff_ms);
     let (known, is_complete) = producers::transactional_ids(cluster, &open).await?;
@@ -66,5 +78,19 @@ pub async fn find(
         cluster.missing().add_entries(what, &"not all coordinators responded");
         open.clear();
     }
-    Ok(open)
+    let mut found = Found::default();
+    if open.is_empty() {
+        return Ok(found);
+    }
+    let copies = copies::running(cluster).await?;
+    for producer in open {
+        match copies.get(&producer.topic) {
+            Some(origin) => {
+                let advice = origin.advice(&producer.topic);
+                found.copied.push((producer, advice));
+            }
+            None => found.hanging.push(producer),
+        }
+    }
+    Ok(found)
 }

@@ -59,7 +59,7 @@ pub async fn hanging(cluster: &mut Cluster, partitions: Vec<TopicPartition>) -> 
             return vec![problem(Severity::Risk, "transactions", message, "try again when all brokers respond")];
         }
     };
-    let hanging = found.into_iter().map(|producer| {
+    let hanging = found.hanging.into_iter().map(|producer| {
         let message = format!(
             "the transaction of producer {} at offset {} is hanging and blocks read_committed consumers",
             producer.producer_id,
@@ -72,5 +72,15 @@ pub async fn hanging(cluster: &mut Cluster, partitions: Vec<TopicPartition>) -> 
         let advice = format!("if no ACL hides its transactional id from you, abort it with `{command}`");
         problem(Severity::Outage, partition, message, advice)
     });
-    hanging.collect()
+    let mut problems = Vec::from_iter(hanging);
+    for (producer, advice) in found.copied {
+        let message = format!(
+            "a mirror has copied an old transaction of producer {} at offset {}, which blocks read_committed consumers",
+            producer.producer_id,
+            producer.start_offset.unwrap_or_default()
+        );
+        let partition = format!("partition {}-{}", producer.topic, producer.partition);
+        problems.push(problem(Severity::Outage, partition, message, advice));
+    }
+    problems
 }

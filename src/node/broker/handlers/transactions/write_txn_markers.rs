@@ -12,11 +12,11 @@ use coordinator_runtime::coordinator_result;
 use groups::EndTransaction;
 use model::acl::AclOperation;
 use model::batch::{Batch, BatchError, EndTransactionMarker};
-use model::{ErrorCode, PartitionIndex, ProducerIdAndEpoch, Timestamp, TransactionCheck};
+use model::{ErrorCode, Offset, PartitionIndex, ProducerIdAndEpoch, Timestamp, TransactionCheck};
 use replicas::delayed_produce::{DelayedProduce, wait_for_isr};
 use replicas::{Acks, LeaderAppendError, Partition};
 use replication::AppendOrigin;
-use replication::validate::{BatchInfo, Validated};
+use replication::validate::{BatchInfo, Validated, Writers};
 use requests::FileSlice;
 use requests::audit::{Caller, denial};
 use storage::log::AppendError;
@@ -53,9 +53,11 @@ impl Handle<WriteTxnMarkersRequest> for Node {
             Caller::of(context).refused("cluster", &denial(model::acl::ResourceType::Cluster));
             return reject(&request, ErrorCode::ClusterAuthorizationFailed).into();
         }
+        let caller = forcing_caller(self, context);
+        let is_forced = caller.is_some();
         let (mut pending, mut results) = (PendingMarkers::default(), Vec::with_capacity(request.markers.len()));
         for marker in &request.markers {
-            results.push(self.write_marker(results.len(), marker, &mut pending).await);
+            results.push(self.write_marker(results.len(), marker, is_forced, &mut pending).await);
         }
         let mut response = WriteTxnMarkersResponse { markers: results, ..Default::default() };
         let timeout = Duration::from_millis(u64::try_from(self.config().server.request_timeout_ms).unwrap_or(0));
@@ -66,7 +68,7 @@ impl Handle<WriteTxnMarkersRequest> for Node {
             }
             response
         };
-        let Some(caller) = forcing_caller(self, context) else {
+        let Some(caller) = caller else {
             return HandlerResponse::from_future(async { written.await.into() }).await;
         };
         let commits = Vec::from_iter(request.markers.iter().map(|marker| marker.transaction_result));
@@ -79,11 +81,13 @@ impl Handle<WriteTxnMarkersRequest> for Node {
 }
 
 impl Node {
-    /// Writes the marker at index `marker_at` of the request to its partitions.
+    /// Writes the marker at index `marker_at` of the request to its partitions. `is_forced` is true if the request
+    /// comes from an administrator.
     async fn write_marker(
         &self,
         marker_at: usize,
         marker: &WritableTxnMarker,
+        is_forced: bool,
         pending: &mut PendingMarkers,
     ) -> WritableTxnMarkerResult {
         let now = host::clock::now();
@@ -102,6 +106,9 @@ impl Node {
                         ErrorCode::None
                     }
                     (Ok(_), Err(_)) => ErrorCode::UnknownServerError,
+                    (Ok(partition), _) if is_forced && is_open_in_copy(&partition, marker) => {
+                        ErrorCode::PolicyViolation
+                    }
                     (Ok(partition), Ok(batch)) => self.append_marker(at, partition, batch, now, pending).await,
                 };
                 partitions.push(result(*index, error));
@@ -122,7 +129,7 @@ impl Node {
         // A partition that a mirror writes refuses all producers. So it has no records of this transaction, and needs
         // no marker. But our metadata may be stale. Before reporting success, catch up with the controller, and check
         // that the partition is still mirrored and that this broker still leads it.
-        let is_mirrored = || partition.writers() == replication::validate::Writers::Mirror;
+        let is_mirrored = || partition.writers() == Writers::Mirror;
         if is_mirrored() {
             let is_current = Box::pin(crate::internal_topics::controller::catch_up(&self.controllers)).await.is_ok();
             let is_sure = is_current && is_mirrored() && partition.is_leader();
@@ -144,6 +151,16 @@ impl Node {
             Err(LeaderAppendError::Log(error)) => error.code(),
         }
     }
+}
+
+/// Returns true if the marker is for a transaction that a running mirror has copied. Only the source can end such a
+/// transaction, because a marker of this cluster would take an offset that belongs to the source's next record.
+fn is_open_in_copy(partition: &Partition, marker: &WritableTxnMarker) -> bool {
+    if partition.writers() != Writers::Mirror {
+        return false;
+    }
+    let producers = partition.log().active_producers();
+    producers.iter().any(|it| it.producer_id == marker.producer_id && it.transaction_start != Offset::NONE)
 }
 
 /// The response with one error for all partitions.
