@@ -62,6 +62,10 @@ impl Controller {
             Change::Define { mirror, definition, replaces } => define(image, &mirror, *definition, replaces),
             Change::Delete { mirror } => delete(image, &mirror),
             Change::Copy { mirror, topics } => self.copy_topics(image, &mirror, topics.iter().zip(topic_ids), failures),
+            Change::TryCopy { mirror, topics } => {
+                self.copy_topics(image, &mirror, topics.iter().zip(topic_ids), failures)?;
+                Ok(Vec::new())
+            }
             Change::Move { mirror, topics, to } => move_to(image, &mirror, &topics, to),
             Change::Open { mirror, topics, ends, aborted } => {
                 let mut records = Vec::new();

@@ -19,6 +19,9 @@ pub enum Change {
     /// Creates topics, or changes their partition counts and configs. The controller handles only as many topics as fit
     /// in one batch of records.
     Copy { mirror: String, topics: Vec<TopicCopy> },
+    /// Finds out which topics a `Copy` would refuse, and changes nothing. This is not a flag of `Copy`, because an
+    /// earlier release would ignore the flag.
+    TryCopy { mirror: String, topics: Vec<TopicCopy> },
     /// Raises the leader epochs of partitions, and the cluster's next producer id, above the given values. Each entry
     /// of `epochs` has a topic, a partition and an epoch.
     Raise { mirror: String, epochs: Vec<(String, i32, i32)>, producer_id: i64 },

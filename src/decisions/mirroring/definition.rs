@@ -72,6 +72,10 @@ pub struct Definition {
     pub sealed: String,
     /// The state of the mirror as a whole. It is never [`State::Stopping`].
     pub state: State,
+    /// True if `copies_acls` also applies to the ACLs that cover no topic, such as those of a registry's subjects. It
+    /// is false for the mirrors of earlier releases, because an upgrade must not change anybody's rights.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub copies_acls_without_topic: bool,
 }
 
 /// Checks the name of a new mirror.
@@ -239,6 +243,8 @@ mod tests {
     #[test]
     fn the_stored_form_stays_readable() {
         let text = r#"{"settings":{"source":"a:1","topics":{"include":[],"exclude":["x"]},"groups":{"include":[],"exclude":[]},"copies_acls":false,"skips_deleted":false,"max_bytes_per_second":null,"replication_factor":3,"refresh_ms":5000},"source_cluster_id":"c","client":{},"sealed":"","state":"paused"}"#;
-        assert_eq!(serde_json::from_str::<Definition>(text).unwrap().to_text(), text);
+        let definition: Definition = serde_json::from_str(text).unwrap();
+        assert_eq!(definition.to_text(), text);
+        assert!(!definition.copies_acls_without_topic);
     }
 }

@@ -5,6 +5,7 @@
 //! A mirror's [`Definition`] and the [`Tag`] of each of its topics are stored as ordinary configs, so Apache Kafka can
 //! still read the metadata. The tools send an [`Order`] to a broker, and brokers send a [`Change`] to the controller.
 
+mod acls;
 mod changes;
 mod comparison;
 mod configs;
@@ -21,6 +22,7 @@ mod second_hand;
 mod tag;
 mod write_pauses;
 
+pub use acls::{AclChoice, AclScope, AclTopics};
 pub use changes::{Change, Changed, ComparedReplica, Leadership, TopicCopy};
 pub use comparison::Comparison;
 pub use configs::{CombinedConfigs, SourceConfigs, combine_configs, config_changes, independent_changes, tier_warning};

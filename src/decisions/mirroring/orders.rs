@@ -282,9 +282,12 @@ impl MirrorStatus {
             }
         }
         self.subjects.extend(other.subjects);
-        self.warnings.extend(other.warnings);
-        self.warnings.sort();
-        self.warnings.dedup();
+        // Keep the order of the warnings, because the most important ones come first.
+        for warning in other.warnings {
+            if !self.warnings.contains(&warning) {
+                self.warnings.push(warning);
+            }
+        }
         self.compared.extend(other.compared);
         self.problems.extend(other.problems);
         self.problems.sort();

@@ -1,4 +1,4 @@
-//! Gives mirrors access to the controller.
+//! Gives mirrors access to the controller and to the schema registry.
 
 use std::sync::Arc;
 
@@ -9,8 +9,12 @@ use kafka_protocol::messages::{AllocateProducerIdsRequest, AllocateProducerIdsRe
 use mirroring::Definition;
 
 use crate::internal_topics::controller;
+use crate::schema_registry::SchemaRegistry;
 
-pub struct MirrorLink(pub Arc<Controllers>);
+pub struct MirrorLink {
+    pub controllers: Arc<Controllers>,
+    pub registry: Option<Arc<SchemaRegistry>>,
+}
 
 fn unreachable(error: impl std::fmt::Display) -> ClientError {
     ClientError::Connection(format!("the controller: {error}"))
@@ -21,18 +25,24 @@ impl mirrors::Link for MirrorLink {
         &self,
         request: AllocateProducerIdsRequest,
     ) -> BoxFuture<'_, Result<AllocateProducerIdsResponse, ClientError>> {
-        Box::pin(async { self.0.call(request).await.map_err(unreachable) })
+        Box::pin(async { self.controllers.call(request).await.map_err(unreachable) })
     }
 
     fn catch_up(&self) -> BoxFuture<'_, Result<(), ClientError>> {
-        Box::pin(async { controller::catch_up(&self.0).await.map_err(unreachable) })
+        Box::pin(async { controller::catch_up(&self.controllers).await.map_err(unreachable) })
     }
 
     fn until_any_mirror(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async { drop(self.0.until_applied(|image| Definition::names(image).next().is_some()).await) })
+        Box::pin(async {
+            drop(self.controllers.until_applied(|image| Definition::names(image).next().is_some()).await)
+        })
     }
 
     fn until_published<'a>(&'a self, condition: &'a (dyn Fn() -> bool + Sync)) -> BoxFuture<'a, ()> {
-        Box::pin(self.0.until_published(|_| condition()))
+        Box::pin(self.controllers.until_published(|_| condition()))
+    }
+
+    fn schema_contexts_without_room(&self) -> Vec<String> {
+        self.registry.as_ref().map(|registry| registry.contexts_without_room()).unwrap_or_default()
     }
 }

@@ -12,15 +12,21 @@ use client::cluster::Cluster;
 use client::error;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::{CreateAclsRequest, DescribeAclsRequest};
-use mirroring::{Notice, State, Subject, Tag};
+use metadata::Image;
+use mirroring::{AclChoice, AclScope, AclTopics, Filter, Notice, State, Subject, Tag};
 use model::acl::{AclOperation, AclPermissionType, PatternType, ResourceType};
 use sorting::{Collect as _, Order as _};
 
+use crate::source::Listing;
 use crate::{Mirror, Result, refused};
 
 /// The code that matches anything in an ACL filter.
 const ANY: i8 = 1;
 const CHUNK: usize = 1_000;
+/// The maximum number of ACLs that a description of the mirror names.
+const MAX_DESCRIBED: usize = 50;
+/// The start of the steward's problem if ACLs cannot be copied.
+pub const PROBLEM: &str = "ACLs: ";
 
 pub async fn all_of(cluster: &mut Cluster) -> Result<Vec<AclCreation>> {
     let request = DescribeAclsRequest::default()
@@ -99,22 +105,76 @@ fn notice(acl: &AclCreation, text: String) -> Notice {
     Notice { subject, text }
 }
 
+fn is_denial(acl: &AclCreation) -> bool {
+    acl.permission_type == AclPermissionType::Deny as i8
+}
+
+fn scope(acl: &AclCreation) -> AclScope<'_> {
+    if acl.resource_pattern_type == PatternType::Prefixed as i8 {
+        return AclScope::Prefixed(&acl.resource_name);
+    }
+    AclScope::Literal(&acl.resource_name)
+}
+
+/// Describes an ACL on topics that is not copied.
+fn uncopied(acl: &AclCreation, reason: &str) -> Notice {
+    let verb = if is_denial(acl) { "denies" } else { "allows" };
+    let host = if acl.host.as_str() == "*" { String::new() } else { format!(" at {}", acl.host) };
+    let operation = AclOperation::from_code(acl.operation);
+    let names = match scope(acl) {
+        AclScope::Literal(name) => name.to_owned(),
+        AclScope::Prefixed(prefix) => format!("the prefix {prefix}"),
+    };
+    let rule = format!("the source {verb} {}{host} the right {operation:?} on {names}", acl.principal);
+    notice(acl, format!("{rule}; that is not copied, because {reason}: `ottla acl add` adds it if it is needed here"))
+}
+
 /// How the ACLs differ after a pass.
 #[derive(Default)]
 pub struct Differences {
-    /// The denials that were not copied.
-    pub withheld: BTreeSet<Notice>,
+    /// The denials that were not copied, and may matter here.
+    uncopied_denials: BTreeSet<Notice>,
+    /// The same for the ACLs that allow something.
+    uncopied_allowances: BTreeSet<Notice>,
     /// The ACLs that only this cluster has, and the denials that stop producers here.
     pub others: BTreeSet<Notice>,
+    /// True if the pass has created ACLs, or would have if it were not a dry run.
+    pub were_missing: bool,
+}
+
+impl Differences {
+    fn add_uncopied(&mut self, acl: &AclCreation, warning: Notice) {
+        let warnings = if is_denial(acl) { &mut self.uncopied_denials } else { &mut self.uncopied_allowances };
+        warnings.insert(warning);
+    }
+
+    /// Returns a warning for each ACL that was not copied, and may matter here. The denials come first: a missing right
+    /// is soon noticed, but a missing denial is not.
+    pub fn uncopied(&self) -> impl Iterator<Item = Notice> {
+        self.uncopied_denials.iter().chain(&self.uncopied_allowances).cloned()
+    }
+
+    /// Returns as many of those warnings as a description of the mirror has room for.
+    pub fn first_uncopied(&self) -> Vec<Notice> {
+        let mut first = Vec::from_iter(self.uncopied().take(MAX_DESCRIBED));
+        let more = self.uncopied_denials.len() + self.uncopied_allowances.len() - first.len();
+        if more > 0 {
+            let text = format!("{more} more ACLs are not copied: `ottla mirror promote --dry-run` lists all of them");
+            first.push(Notice::general(text));
+        }
+        first
+    }
 }
 
 impl Mirror {
-    /// Copies the ACLs that cover a mirrored topic or a selected group, and all ACLs of transactional ids. `new_topics`
-    /// are the topics that were created since the last pass.
+    /// Copies the ACLs on topics that [`AclTopics`] chooses, those that cover a selected group, and all ACLs of
+    /// transactional ids. `listing` has all topics of the source, and `new_topics` are the topics that were created
+    /// here since the last pass.
     pub(crate) async fn copy_acls(
         &self,
         source: &mut Cluster,
         here: &mut Cluster,
+        listing: &Listing,
         new_topics: &BTreeSet<String>,
         is_dry_run: bool,
     ) -> Result<Differences> {
@@ -126,52 +186,85 @@ impl Mirror {
         let present = all_of(here).await?;
         let groups = self.groups(source).await?;
         let published = self.all.metadata.published();
-        let filter = self.definition.settings.groups.filter().map_err(refused)?;
-        let mut topics = Tag::all_of(&published.image, &self.name);
-        topics.retain(|(_, tag)| tag.state == State::Mirroring);
-        let is_selected = |acl: &&AclCreation| {
-            if is_on(acl, ResourceType::Group) {
-                filter.takes(&acl.resource_name) || groups.iter().any(|(_, group)| covers(acl, &group.group_id))
-            } else if is_on(acl, ResourceType::Topic) {
-                topics.iter().any(|(topic, _)| covers(acl, &topic.name))
+        let group_filter = self.definition.settings.groups.filter().map_err(refused)?;
+        let topic_filter = self.definition.settings.topics.filter().map_err(refused)?;
+        let topics = self.acl_topics(&published.image, listing, &topic_filter);
+        let choose = |acl: &AclCreation| {
+            if is_on(acl, ResourceType::Topic) {
+                return topics.choose(scope(acl), is_denial(acl));
+            }
+            let is_selected = if is_on(acl, ResourceType::Group) {
+                group_filter.takes(&acl.resource_name) || groups.iter().any(|(_, group)| covers(acl, &group.group_id))
             } else {
                 is_on(acl, ResourceType::TransactionalId)
-            }
+            };
+            if is_selected { AclChoice::Copy } else { AclChoice::Ignore }
         };
+        let mut running = Tag::all_of(&published.image, &self.name);
+        running.retain(|(_, tag)| tag.state == State::Mirroring);
         let is_for_new_topics = |acl: &AclCreation| {
-            let mut covered = topics.iter().filter(|(topic, _)| covers(acl, &topic.name));
-            is_on(acl, ResourceType::Topic) && covered.all(|(topic, _)| new_topics.contains(topic.name.as_str()))
+            let covered = Vec::from_iter(running.iter().filter(|(topic, _)| covers(acl, &topic.name)));
+            let are_all_new = covered.iter().all(|(topic, _)| new_topics.contains(topic.name.as_str()));
+            is_on(acl, ResourceType::Topic) && !covered.is_empty() && are_all_new
         };
 
         let at_source = there.iter().map(identity).collect_set();
-        for acl in present.iter().filter(|acl| !at_source.contains(&identity(acl))).filter(is_selected) {
+        for acl in present.iter().filter(|acl| !at_source.contains(&identity(acl)) && choose(acl) == AclChoice::Copy) {
             let text = format!("{} has an ACL on {} that the source does not have", acl.principal, acl.resource_name);
             differences.others.insert(notice(acl, text));
         }
         let copied = present.iter().map(identity).collect_set();
         let mut missing = Vec::new();
-        for acl in there.iter().filter(is_selected) {
-            let denial = || format!("the source denies {} to write to {}", acl.principal, acl.resource_name);
+        for acl in &there {
             let is_missing = !copied.contains(&identity(acl));
+            match choose(acl) {
+                AclChoice::Copy => {}
+                AclChoice::Report(reason) if is_missing => {
+                    differences.add_uncopied(acl, uncopied(acl, reason));
+                    continue;
+                }
+                AclChoice::Report(_) | AclChoice::Ignore => continue,
+            }
+            let denial = || format!("the source denies {} to write to {}", acl.principal, acl.resource_name);
             if is_missing && may_be_fence(acl, &present) && !is_for_new_topics(acl) {
                 let advice = "that is not copied, because it may be a fence: `ottla acl add` adds it if it is to stay";
-                differences.withheld.insert(notice(acl, format!("{}; {advice}", denial())));
+                differences.add_uncopied(acl, notice(acl, format!("{}; {advice}", denial())));
                 continue;
             }
             if is_about_writing(acl, AclPermissionType::Deny) {
                 let advice = "so does this cluster: `ottla acl remove` lets it write if that was a fence";
                 differences.others.insert(notice(acl, format!("{}, and {advice}", denial())));
             }
-            if is_missing && !is_dry_run {
+            if is_missing {
                 missing.push(acl.clone());
             }
         }
-        // Create the denials first. They have the lower permission code.
-        missing.order_by_key(|acl| acl.permission_type);
-        for chunk in missing.chunks(CHUNK) {
-            let response = here.call(&CreateAclsRequest::default().with_creations(chunk.to_vec())).await?;
-            response.results.iter().try_for_each(|it| error::check(it.error_code, it.error_message.as_deref()))?;
+        differences.were_missing = !missing.is_empty();
+        if !is_dry_run {
+            create(here, missing).await?;
         }
         Ok(differences)
     }
+
+    fn acl_topics<'a>(&self, image: &'a Image, listing: &'a Listing, filter: &'a Filter) -> AclTopics<'a> {
+        let mut topics = AclTopics::new(filter, self.definition.copies_acls_without_topic);
+        for topic in image.topics() {
+            let tag = Tag::of(image, &topic.name).filter(|tag| tag.mirror == self.name);
+            topics.add_here(&topic.name, tag.map(|tag| tag.state));
+        }
+        for name in listing.topics.keys() {
+            topics.add_at_source(name);
+        }
+        topics
+    }
+}
+
+async fn create(here: &mut Cluster, mut acls: Vec<AclCreation>) -> Result<()> {
+    // Create the denials first. They have the lower permission code.
+    acls.order_by_key(|acl| acl.permission_type);
+    for chunk in acls.chunks(CHUNK) {
+        let response = here.call(&CreateAclsRequest::default().with_creations(chunk.to_vec())).await?;
+        response.results.iter().try_for_each(|it| error::check(it.error_code, it.error_message.as_deref()))?;
+    }
+    Ok(())
 }

@@ -19,6 +19,7 @@ use sorting::{Collect as _, Order as _};
 use crate::calls::coordinators;
 use crate::{Mirror, Result, refused};
 use committed::Wish;
+pub use configs::DEAD_LETTER_TOPIC;
 
 /// The ends of the copies for which offsets are committed.
 pub type Ends = BTreeMap<TopicPartition, i64>;
@@ -70,6 +71,8 @@ pub struct Outcome {
     pub groups: BTreeSet<String>,
     /// For each partition, the lowest committed offset at the source, and the group that has it.
     pub slowest: BTreeMap<TopicPartition, (i64, String)>,
+    /// After a dry run, the groups whose offsets a promotion would have to commit.
+    pub uncommitted: BTreeSet<String>,
 }
 
 /// A group with offsets in the mirrored partitions.
@@ -331,9 +334,13 @@ impl Pass<'_> {
         if self.purpose != Purpose::Rehearse {
             return commits;
         }
-        if !commits.is_empty() && is_in_use {
+        if commits.is_empty() {
+            return commits;
+        }
+        if is_in_use {
             outcome.problems.push(Notice::group(id, HAS_MEMBERS));
         }
+        outcome.uncommitted.insert(id.to_owned());
         Offsets::new()
     }
 }

@@ -26,6 +26,7 @@
 
 mod acls;
 mod calls;
+mod companions;
 mod comparison;
 mod copier;
 mod fetcher;
@@ -63,7 +64,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 type Result<T, E = ClientError> = std::result::Result<T, E>;
 
-/// The connection to the active controller, and to the metadata that it commits.
+/// The connection to the active controller, to the metadata that it commits, and to this broker's schema registry.
 pub trait Link: Send + Sync {
     /// Sends a request once.
     fn call(&self, request: AllocateProducerIdsRequest) -> BoxFuture<'_, Result<AllocateProducerIdsResponse>>;
@@ -77,6 +78,9 @@ pub trait Link: Send + Sync {
     /// Waits until `condition` is true, but at most for a few seconds. The condition is checked whenever metadata is
     /// published.
     fn until_published<'a>(&'a self, condition: &'a (dyn Fn() -> bool + Sync)) -> BoxFuture<'a, ()>;
+
+    /// Returns the contexts of the schema registry whose ids are too high to jump ahead when `_schemas` is promoted.
+    fn schema_contexts_without_room(&self) -> Vec<String>;
 }
 
 /// The mirrors of one broker.

@@ -125,6 +125,11 @@ impl Mirrors {
             .and(settings.topics.filter())
             .and(settings.groups.filter())
             .map_err(refused)?;
+        // A mirror that copies ACLs already keeps its choice of them. Otherwise a new password could change rights.
+        let copies_acls_without_topic = match self.metadata.with_image(|image| Definition::of(image, name)) {
+            Ok(old) if old.settings.copies_acls => old.copies_acls_without_topic,
+            _ => settings.copies_acls,
+        };
         let (source_cluster_id, sealed) = Default::default();
         let mut definition = Definition {
             settings,
@@ -132,6 +137,7 @@ impl Mirrors {
             client: config::Settings::new(),
             sealed,
             state: State::Mirroring,
+            copies_acls_without_topic,
         };
         secrets::seal(&self.metadata.config(), &mut definition, client)?;
         definition.to_configs(name).map_err(refused)?;

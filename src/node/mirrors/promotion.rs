@@ -1,6 +1,8 @@
 //! Promotion: the planned stop of a mirror. The stop begins only if the source gets no more writes, and this cluster
 //! has all of the source's records and group offsets.
 
+mod rehearsal;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -14,6 +16,7 @@ use sorting::Collect as _;
 
 use crate::groups::{Ends, Outcome, Pass, Purpose};
 use crate::source::{Listing, sign_of_split};
+use crate::topics::Survey;
 use crate::{Mirror, Result, refused, status, write_pauses};
 
 /// The time for which no record may arrive at the source.
@@ -60,7 +63,19 @@ impl Mirror {
         if let Some(split) = sign_of_split(source, listing.received_at).await? {
             return Ok(Answer::Waiting(vec![split]));
         }
-        let (mut reasons, topic_warnings) = self.copy_topics(source, &listing, &names, is_dry_run).await?;
+        let mut survey = self.survey(source, &listing, true).await?;
+        if !names.is_empty() {
+            survey.keep_only(&names);
+        }
+        let topic_warnings = std::mem::take(&mut survey.warnings);
+        // The obstacles that a dry run finds, and that stopping the applications would not remove.
+        let mut lasting = Vec::new();
+        let mut reasons = Vec::new();
+        if is_dry_run {
+            lasting = texts(self.topic_obstacles(survey).await?);
+        } else {
+            reasons = self.copy_topics(source, survey).await?;
+        }
         let partitions = self.partitions_at_source(&listing, &topics)?;
         let ends = source_offsets(source, &partitions, LATEST, false).await?;
         let still_since = monotonic();
@@ -78,8 +93,8 @@ impl Mirror {
         let mut warnings = texts(status::lacking_deletes(&copies).chain(status::skips(&copies)));
         warnings.extend(shortened(texts(topic_warnings)));
         warnings.extend(texts(write_pauses::warnings(here, &copies).await));
-        let acls = self.copy_acls(source, here, &BTreeSet::new(), is_dry_run).await?;
-        warnings.extend(texts(acls.withheld));
+        let acls = self.copy_acls(source, here, &listing, &BTreeSet::new(), is_dry_run).await?;
+        warnings.extend(texts(acls.uncopied()));
         warnings.extend(shortened(texts(acls.others)));
         // Read the source's start offsets after those of the copies. The copies follow the source, so in this order a
         // copy starts later only if it has deleted records that the source still has.
@@ -91,7 +106,16 @@ impl Mirror {
         let outcome = self.copy_groups(pass).await?;
         warnings.extend(shortened(compare_starts(&copies, &starts, &outcome)?));
         warnings.extend(texts(outcome.warnings));
-        warnings.extend(shortened(texts(self.copy_group_configs(source, here, &outcome.groups, is_dry_run).await?)));
+        let configs = self.copy_group_configs(source, here, &outcome.groups, is_dry_run).await?;
+        warnings.extend(shortened(texts(configs.warnings)));
+        warnings.extend(texts(self.dead_letter_warnings(&topics, &outcome.groups, &configs.dead_letter_topics)));
+        warnings.extend(texts(self.schemas_warning(&topics)));
+        warnings.extend(texts(self.schema_id_warning(&copies)));
+        if is_dry_run {
+            lasting.extend(texts(self.refused_writes(&outcome.uncommitted, acls.were_missing)));
+            lasting.extend(texts(outcome.problems.clone()));
+            lasting.extend(self.partition_obstacles(&copies));
+        }
         reasons.extend(texts(outcome.problems));
         for (partition, end) in source_offsets(source, &partitions, LATEST, false).await? {
             if ends.get(&partition) != Some(&end) {
@@ -112,7 +136,7 @@ impl Mirror {
             reasons.push("the source has new leaders".to_owned());
         }
         if is_dry_run {
-            let obstacles = shortened(Vec::from_iter(reasons.collect_set()));
+            let obstacles = rehearsal::obstacles(lasting, reasons);
             return Ok(Answer::Verdict(Verdict { obstacles, warnings }));
         }
         if !reasons.is_empty() {
@@ -124,29 +148,14 @@ impl Mirror {
     }
 
     /// Makes the topics and their configs equal to the source's. Returns the reasons why the promotion must wait, if
-    /// they were not equal yet, and the warnings about their configs.
-    async fn copy_topics(
-        &self,
-        source: &mut Cluster,
-        listing: &Listing,
-        names: &[String],
-        is_dry_run: bool,
-    ) -> Result<(Vec<String>, Vec<Notice>)> {
-        let mut survey = self.survey(source, listing, true).await?;
-        if !names.is_empty() {
-            survey.keep_only(names);
-        }
-        if is_dry_run {
-            survey.changes.clear();
-            survey.second_hand.clear();
-        }
-        let warnings = std::mem::take(&mut survey.warnings);
+    /// they were not equal yet.
+    async fn copy_topics(&self, source: &mut Cluster, survey: Survey) -> Result<Vec<String>> {
         let (problems, has_changed) = self.apply(source, survey).await?;
         let mut reasons = texts(problems);
         if has_changed {
             reasons.push("topics or their configs are being copied".to_owned());
         }
-        Ok((reasons, warnings))
+        Ok(reasons)
     }
 
     fn left_to_promote(&self, names: &[String]) -> Result<BTreeSet<TopicName>> {

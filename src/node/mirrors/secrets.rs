@@ -122,6 +122,7 @@ mod tests {
             client: Settings::new(),
             sealed,
             state: mirroring::State::Mirroring,
+            copies_acls_without_topic: false,
         };
         seal(node, &mut definition, config::parse_properties(client).unwrap().into_iter().collect())
             .map(|()| definition)

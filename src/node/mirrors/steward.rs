@@ -13,7 +13,7 @@ use sorting::Collect as _;
 
 use crate::groups::{Ends, Pass, Purpose};
 use crate::source::Listing;
-use crate::{Mirror, RETRY_PAUSE, Result};
+use crate::{Mirror, RETRY_PAUSE, Result, acls};
 
 /// Configs and ACLs are compared once in this many rounds. Such a round is called *thorough*. The round after a problem
 /// or a change is thorough too.
@@ -34,7 +34,7 @@ struct Steward {
     problems: Vec<Notice>,
     offset_warnings: Vec<Notice>,
     /// This field and the next two hold the warnings of the last thorough round.
-    acl_warnings: BTreeSet<Notice>,
+    acl_warnings: Vec<Notice>,
     config_warnings: Vec<Notice>,
     topic_warnings: Vec<Notice>,
 }
@@ -90,12 +90,12 @@ impl Steward {
             slot => slot.insert(mirror.all.own_cluster().await?),
         };
         if is_thorough || !self.new_topics.is_empty() {
-            match mirror.copy_acls(source, here, &self.new_topics, false).await {
+            match mirror.copy_acls(source, here, &listing, &self.new_topics, false).await {
                 Ok(differences) => {
-                    self.acl_warnings = differences.withheld;
+                    self.acl_warnings = differences.first_uncopied();
                     self.new_topics.clear();
                 }
-                Err(error) => self.problems.push(Notice::general(format!("ACLs: {error}"))),
+                Err(error) => self.problems.push(Notice::general(format!("{}{error}", acls::PROBLEM))),
             }
         }
         let copying = mirror.notes.copying_offsets.lock().await;
@@ -116,7 +116,7 @@ impl Steward {
         self.problems.extend(outcome.problems);
         self.offset_warnings = outcome.warnings;
         if is_thorough {
-            self.config_warnings = mirror.copy_group_configs(source, here, &outcome.groups, false).await?;
+            self.config_warnings = mirror.copy_group_configs(source, here, &outcome.groups, false).await?.warnings;
         }
         Ok(has_changed)
     }

@@ -1,9 +1,14 @@
 //! The records that are only at the source after a stop, and the commands that save them.
 
 use mirroring::{MirrorStatus, Remainder};
+use model::InternalTopic;
 use serde::Serialize;
 
 use crate::escapes::shell_word;
+
+/// The registry's topic. It refuses producers, so its records must be imported as schemas.
+const SCHEMAS: &str = InternalTopic::Schemas.name();
+const EXPORT: &str = "schemas.json";
 
 /// A range of offsets whose records exist only at the source, because the mirror stopped before it had copied them.
 #[derive(Debug, Serialize)]
@@ -19,6 +24,7 @@ pub struct SourceRecords {
     repeats_below: Option<i64>,
     /// A command that saves these records from the source in a file for `ottla produce --from-json`. Add
     /// `--command-config` if the source needs TLS or a login.
+    /// For `_schemas`, the command exports the source's schemas for `ottla schema import`.
     command: String,
 }
 
@@ -30,9 +36,14 @@ pub fn only_at_source(mirror: &MirrorStatus) -> Option<Vec<SourceRecords>> {
     for Remainder { topic, partition, from, end, repeats_below } in &view.remainders {
         let what = shell_word(&format!("{topic}:{partition}"));
         let file = shell_word(&format!("{topic}-{partition}.json"));
-        let command = format!(
-            "ottla consume {what} -b {source} --from {from} --until latest --isolation-level read_committed --json > {file}"
-        );
+        let command = if topic == SCHEMAS {
+            format!("ottla schema export -b {source} > {EXPORT}")
+        } else {
+            format!(
+                "ottla consume {what} -b {source} --from {from} --until latest --isolation-level read_committed --json \
+                 > {file}"
+            )
+        };
         let topic = topic.clone();
         all.push(SourceRecords {
             topic,
@@ -62,6 +73,12 @@ pub fn warnings(mirror: &MirrorStatus) -> Vec<String> {
                  {first_offset} on that the stop has aborted here; other records below {end} are here already"
             ),
         };
+        if topic == SCHEMAS {
+            return format!(
+                "{topic}-{partition}: {finding}, and may hold new schemas (see docs/mirrors.md); import them with: \
+                 {command} && ottla schema import {EXPORT}"
+            );
+        }
         format!("{topic}-{partition}: {finding}; save them with: {command}")
     };
     only_at_source(mirror).unwrap_or_default().into_iter().map(line).collect()

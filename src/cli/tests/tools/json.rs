@@ -207,7 +207,7 @@ async fn check_mirror(tools: &mut Tools) {
 }
 
 /// Leaves a transaction open, with a record in a partition.
-async fn begin_transaction(options: &Options) {
+pub(super) async fn begin_transaction(options: &Options) {
     let mut cluster = tools::queries::connect(options).await.unwrap();
     let id = TransactionalId(StrBytes::from_static_str("copier"));
     // Send FindCoordinator to create `__transaction_state`, and retry InitProducerId until the coordinator is ready.

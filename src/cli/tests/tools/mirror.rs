@@ -1,5 +1,6 @@
 //! `ottla mirror`, between two brokers.
 
+mod belongings;
 mod groups;
 mod restores;
 mod settings;
@@ -91,7 +92,7 @@ async fn the_registry_only_reads_until_its_topic_is_promoted() {
     here.until("ottla schema list", |shown| shown.contains("int-value"));
     here.fails(&register("long"), "only reads");
     here.ok("ottla mirror promote m --topic _schemas");
-    assert!(here.ok(&register("long")).contains("id 2"));
+    assert!(here.ok(&register("long")).contains("id 1000002"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -230,6 +231,7 @@ async fn acls_are_added_and_a_promotion_names_those_that_the_source_has_removed(
                  ottla acl add --allow-principal User:${on%:*} --topic ${on#*:} --operation Read; done \
                  && ottla acl add --allow-principal User:ann --topic t --operation Write";
     let (source, here) = mirrored(setup, &[authorizer, ("super.users", "User:ANONYMOUS")]).await;
+    here.ok("ottla topic create other");
     here.ok(&format!("ottla mirror create m --from {} --replace --acls --refresh 100ms", source.address()));
     here.until("ottla acl list", |all| {
         all.contains("bob") && all.contains("eve") && all.contains("ann") && !all.contains("joe")

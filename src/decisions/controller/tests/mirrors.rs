@@ -30,7 +30,14 @@ fn define_and_copy(script: &mut Script) {
         replication_factor: None,
         refresh_ms: 100,
     };
-    let definition = Box::new(Definition { settings, source_cluster_id, client, sealed, state: State::Mirroring });
+    let definition = Box::new(Definition {
+        settings,
+        source_cluster_id,
+        client,
+        sealed,
+        state: State::Mirroring,
+        copies_acls_without_topic: false,
+    });
     change(script, Change::Define { mirror: mirror(), definition, replaces: false });
     let replication_factor = script.shard.latest().brokers.size() as i16;
     let topics = vec![TopicCopy {

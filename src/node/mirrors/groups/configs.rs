@@ -1,7 +1,7 @@
 //! Copies the configs that groups have at the source. No config is ever removed, because it may have been set in this
 //! cluster on purpose.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use client::cluster::Cluster;
 use client::error;
@@ -24,6 +24,16 @@ use crate::{Mirror, Result};
 const GROUPS_PER_REQUEST: usize = 100;
 /// From this version on, ListConfigResources lists groups (KIP-1142).
 const WITH_GROUPS: i16 = 1;
+/// The config that names a share group's dead letter queue.
+pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+
+/// What a pass over the configs has found.
+#[derive(Default)]
+pub struct GroupConfigs {
+    pub warnings: Vec<Notice>,
+    /// The dead letter queue of each group that has one at the source.
+    pub dead_letter_topics: BTreeMap<String, String>,
+}
 
 impl Mirror {
     /// Copies the configs of `groups`. Permanent failures are returned as warnings, because a group still works without
@@ -34,13 +44,15 @@ impl Mirror {
         here: &mut Cluster,
         groups: &BTreeSet<String>,
         is_dry_run: bool,
-    ) -> Result<Vec<Notice>> {
-        match self.set_group_configs(source, here, groups, is_dry_run).await {
+    ) -> Result<GroupConfigs> {
+        let mut dead_letter_topics = BTreeMap::new();
+        let warnings = match self.set_group_configs(source, here, groups, is_dry_run, &mut dead_letter_topics).await {
             Err(error) if !error.is_transient() => {
-                Ok(vec![Notice::general(format!("the configs of groups are not copied: {error}"))])
+                vec![Notice::general(format!("the configs of groups are not copied: {error}"))]
             }
-            result => result,
-        }
+            result => result?,
+        };
+        Ok(GroupConfigs { warnings, dead_letter_topics })
     }
 
     async fn set_group_configs(
@@ -49,6 +61,7 @@ impl Mirror {
         here: &mut Cluster,
         groups: &BTreeSet<String>,
         is_dry_run: bool,
+        dead_letter_topics: &mut BTreeMap<String, String>,
     ) -> Result<Vec<Notice>> {
         let mut warnings = Vec::new();
         // Groups have configs since KIP-848.
@@ -73,6 +86,10 @@ impl Mirror {
         let mut denied = 0;
         for response in responses {
             for result in response?.results {
+                let queue = result.configs.iter().find(|it| it.name.as_str() == DEAD_LETTER_TOPIC);
+                if let Some(queue) = queue.and_then(|it| it.value.as_ref()).filter(|name| !name.is_empty()) {
+                    dead_letter_topics.insert(result.resource_name.to_string(), queue.to_string());
+                }
                 match ErrorCode::from_code(result.error_code) {
                     Some(ErrorCode::None) => changes.extend(change(&published.image, result, &mut warnings)),
                     Some(ErrorCode::GroupAuthorizationFailed) => denied += 1,

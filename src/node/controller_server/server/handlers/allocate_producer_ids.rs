@@ -24,7 +24,10 @@ impl Handle<AllocateProducerIdsRequest> for ControllerNode {
             AllocateProducerIds { broker: NodeId(request.broker_id.0), epoch: BrokerEpoch(request.broker_epoch) };
         let response = AllocateProducerIdsResponse::default();
         if let Some(change) = Change::from_fields(&request.unknown_tagged_fields) {
-            let new_topics = if let Change::Copy { topics, .. } = &change { topics.len() } else { 0 };
+            let new_topics = match &change {
+                Change::Copy { topics, .. } | Change::TryCopy { topics, .. } => topics.len(),
+                _ => 0,
+            };
             let topic_ids = std::iter::repeat_with(host::random::uuid).take(new_topics).collect();
             let event = ChangeMirror { broker: event.broker, epoch: event.epoch, change, topic_ids };
             return match self.submit(Event::ChangeMirror(event)).await {

@@ -1,0 +1,205 @@
+//! Decides which of the source's ACLs on topics a mirror copies.
+//!
+//! An ACL that covers a running copy is always copied. But an ACL need not cover any topic. The schema registry checks
+//! the rights on a subject such as `com.example.Order` as if it were a topic, and a prefix may be meant for topics that
+//! are created later. Such an ACL is copied too.
+//!
+//! The remaining ACLs cover only other topics, and would change rights that the mirror must leave alone. For example, a
+//! denial that locks old producers out of the source must not follow their topic after its promotion. The operator is
+//! told of these ACLs if they may matter here.
+
+use std::collections::BTreeSet;
+
+use model::InternalTopic;
+
+use crate::{Filter, State};
+
+/// The names that an ACL covers.
+#[derive(Clone, Copy, Debug)]
+pub enum AclScope<'a> {
+    /// One name, or all names if it is `*`.
+    Literal(&'a str),
+    /// The names with this prefix.
+    Prefixed(&'a str),
+}
+
+/// What to do with an ACL that only the source has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AclChoice {
+    /// Copy it.
+    Copy,
+    /// Tell the operator that it is not copied, for this reason.
+    Report(&'static str),
+    /// It does not concern this cluster.
+    Ignore,
+}
+
+/// The topics of both clusters, as one mirror sees them.
+pub struct AclTopics<'a> {
+    filter: &'a Filter,
+    copies_acls_without_topic: bool,
+    /// True if the mirror has `_schemas`, which holds the subjects of all topics, even of those that are not selected.
+    has_schemas: bool,
+    running: BTreeSet<&'a str>,
+    paused: BTreeSet<&'a str>,
+    promoted: BTreeSet<&'a str>,
+    /// The topics here that do not belong to this mirror.
+    own: BTreeSet<&'a str>,
+    /// The source's topics that the mirror does not select.
+    unselected: BTreeSet<&'a str>,
+}
+
+impl AclScope<'_> {
+    fn covers_any(self, names: &BTreeSet<&str>) -> bool {
+        match self {
+            Self::Literal("*") => !names.is_empty(),
+            Self::Literal(name) => names.contains(name),
+            Self::Prefixed(prefix) => names.range(prefix..).next().is_some_and(|name| name.starts_with(prefix)),
+        }
+    }
+}
+
+impl<'a> AclTopics<'a> {
+    /// Starts without any topics. `filter` selects the mirror's topics. For the flag, see
+    /// [`Definition::copies_acls_without_topic`](crate::Definition::copies_acls_without_topic).
+    pub fn new(filter: &'a Filter, copies_acls_without_topic: bool) -> Self {
+        Self {
+            filter,
+            copies_acls_without_topic,
+            has_schemas: false,
+            running: BTreeSet::new(),
+            paused: BTreeSet::new(),
+            promoted: BTreeSet::new(),
+            own: BTreeSet::new(),
+            unselected: BTreeSet::new(),
+        }
+    }
+
+    /// Adds a topic of this cluster. `state` is `None` unless the topic belongs to this mirror.
+    pub fn add_here(&mut self, name: &'a str, state: Option<State>) {
+        self.has_schemas |= state.is_some() && name == InternalTopic::Schemas.name();
+        let names = match state {
+            Some(State::Mirroring) => &mut self.running,
+            Some(State::Paused) => &mut self.paused,
+            Some(State::Stopping | State::Stopped) => &mut self.promoted,
+            None => &mut self.own,
+        };
+        names.insert(name);
+    }
+
+    /// Adds a topic of the source.
+    pub fn add_at_source(&mut self, name: &'a str) {
+        if InternalTopic::named(name).is_some() || !self.filter.takes(name) {
+            self.unselected.insert(name);
+        }
+    }
+
+    /// Decides on an ACL.
+    pub fn choose(&self, scope: AclScope<'_>, is_denial: bool) -> AclChoice {
+        if scope.covers_any(&self.running) {
+            return AclChoice::Copy;
+        }
+        if scope.covers_any(&self.promoted) {
+            // An ACL that names only the promoted topic is about the source's topic, which is no longer in use.
+            return match scope {
+                AclScope::Literal(name) if name != "*" => AclChoice::Ignore,
+                _ => AclChoice::Report("it covers a promoted topic"),
+            };
+        }
+        if scope.covers_any(&self.paused) {
+            return AclChoice::Report("it covers a paused topic");
+        }
+        if scope.covers_any(&self.unselected) {
+            let may_matter = match scope {
+                // The prefix may also cover subjects, or topics that the mirror will select later.
+                AclScope::Prefixed(prefix) => self.has_schemas || self.filter.takes(prefix),
+                AclScope::Literal("*") => true,
+                // The topic's subjects are copied, and without the denial a wider right would open them.
+                AclScope::Literal(_) => self.has_schemas && is_denial,
+            };
+            if may_matter {
+                return AclChoice::Report("it covers a topic that the mirror does not select");
+            }
+            return AclChoice::Ignore;
+        }
+        if scope.covers_any(&self.own) {
+            return AclChoice::Report("it covers a topic here that does not belong to the mirror");
+        }
+        if !self.copies_acls_without_topic {
+            return AclChoice::Report("it covers no topic, and an earlier release has stored this mirror");
+        }
+        AclChoice::Copy
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::AclScope::{Literal, Prefixed};
+    use super::*;
+    use crate::Selection;
+
+    fn filter() -> Filter {
+        Selection { include: Vec::new(), exclude: vec!["hr.*".into(), "shop.tmp".into()] }.filter().unwrap()
+    }
+
+    fn topics(filter: &Filter, is_new: bool) -> AclTopics<'_> {
+        let mut topics = AclTopics::new(filter, is_new);
+        topics.add_here("team.running", Some(State::Mirroring));
+        topics.add_here("team.moved", Some(State::Stopped));
+        topics.add_here("resting", Some(State::Paused));
+        topics.add_here("local.logs", None);
+        for name in ["team.running", "team.moved", "resting", "hr.pay", "shop.tmp", "next.topic"] {
+            topics.add_at_source(name);
+        }
+        topics
+    }
+
+    fn outcome(topics: &AclTopics<'_>, scope: AclScope<'_>, is_denial: bool) -> &'static str {
+        match topics.choose(scope, is_denial) {
+            AclChoice::Copy => "copied",
+            AclChoice::Ignore => "ignored",
+            AclChoice::Report(reason) => reason,
+        }
+    }
+
+    #[test]
+    fn an_acl_is_copied_if_it_covers_a_running_copy_or_no_other_topic() {
+        let filter = filter();
+        let topics = topics(&filter, true);
+        for (scope, expected) in [
+            (Literal("*"), "copied"),
+            (Prefixed("team."), "copied"),
+            (Literal("com.example.Order"), "copied"),
+            (Prefixed("com.example."), "copied"),
+            (Prefixed("next."), "copied"),
+            (Literal("team.moved"), "ignored"),
+            (Prefixed("team.m"), "a promoted topic"),
+            (Literal("resting"), "a paused topic"),
+            (Prefixed("local."), "does not belong to the mirror"),
+            (Prefixed("shop."), "does not select"),
+            (Prefixed("hr."), "ignored"),
+            (Literal("hr.pay"), "ignored"),
+        ] {
+            let found = outcome(&topics, scope, true);
+            assert!(found.ends_with(expected), "{scope:?}: {found}");
+        }
+    }
+
+    #[test]
+    fn with_the_schemas_the_acls_of_unselected_topics_may_matter() {
+        let filter = filter();
+        let mut topics = topics(&filter, true);
+        topics.add_here("_schemas", Some(State::Mirroring));
+        assert!(outcome(&topics, Prefixed("hr."), false).ends_with("does not select"));
+        assert!(outcome(&topics, Literal("hr.pay"), true).ends_with("does not select"));
+        assert_eq!(outcome(&topics, Literal("hr.pay"), false), "ignored");
+    }
+
+    #[test]
+    fn a_mirror_of_an_earlier_release_copies_only_the_acls_of_running_copies() {
+        let filter = filter();
+        let topics = topics(&filter, false);
+        assert_eq!(outcome(&topics, Prefixed("team."), false), "copied");
+        assert!(outcome(&topics, Prefixed("com.example."), false).contains("earlier release"));
+    }
+}
