@@ -1,5 +1,6 @@
 //! Three nodes of Ottla mirror a broker of Apache Kafka, and take its place.
 
+mod company;
 mod failover;
 mod logs;
 mod promotion;
@@ -25,7 +26,8 @@ pub fn entries() -> Vec<Entry> {
         Entry::isolated("mirror source without topic ids", unusual::without_ids),
         Entry::isolated("mirror source with a tier", unusual::from_tier),
     ];
-    promotions.into_iter().chain(failovers).chain(sources).map(|entry| entry.tier(Tier::All)).collect()
+    let company = Entry::isolated("mirror of a company, in two stages", company::run).needs(&[]);
+    promotions.into_iter().chain(failovers).chain(sources).chain([company]).map(|entry| entry.tier(Tier::All)).collect()
 }
 
 /// Returns the settings of both sides: few internal partitions, and a cleaner that is soon at work.
