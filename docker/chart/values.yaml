@@ -8,7 +8,8 @@ imagePullSecrets: []
 
 # Fixed. The prefix of all names. Default: the release's name.
 fullnameOverride: ""
-# Fixed. Default: derived from the namespace and the prefix of the names.
+# Fixed. Default: derived from the namespace and the prefix of the names, and so the same in every Kubernetes cluster.
+# Generate one for each new cluster in production.
 clusterId: ""
 # Fixed.
 clusterDomain: cluster.local
@@ -20,6 +21,9 @@ brokers:
   replicas: 3
   # The node ids of brokers that hold no replicas. An upgrade removes no other brokers.
   drained: []
+  # A broker is not ready before this time, so that clients learn its new address before the next broker stops. It must
+  # exceed the time for which a client and its name server together cache an address. 0 turns the delay off.
+  readinessDelaySeconds: 35
   # Fixed. A null className selects the default StorageClass.
   storage: { size: 20Gi, className: null }
   resources:
@@ -112,6 +116,9 @@ serviceMonitor:
   cluster: ""
   labels: {}
 
+# If true, the pods run no node, so that you can rebuild the metadata on their volumes. It can change only while the
+# StatefulSets are deleted.
+maintenance: false
 # If true, two pods of one StatefulSet never share a Kubernetes node. If false, the scheduler only avoids it.
 requireSeparateHosts: false
 # A controlled shutdown takes up to 60 seconds. The node then flushes its logs.

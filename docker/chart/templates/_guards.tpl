@@ -62,6 +62,15 @@
 {{- end }}
 {{- end }}
 {{- end }}
+{{- /* A rolling update would stop a healthy cluster pod by pod, and could not start a stopped cluster again. */}}
+{{- range $pool := include "ottla.pools" . | fromJsonArray }}
+{{- with lookup "apps/v1" "StatefulSet" $.Release.Namespace (printf "%s-%s" $name $pool.name) }}
+{{- $isInMaintenance := has "idle" (first .spec.template.spec.containers).args }}
+{{- if ne $isInMaintenance (not (empty $.Values.maintenance)) }}
+{{- fail (printf "maintenance cannot change while the StatefulSet %s exists; see docs/kubernetes.md" .metadata.name) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-broker" $name) }}
 {{- range untilStep (int $.Values.brokers.replicas) (int .spec.replicas) 1 }}
 {{- if not (has (toString .) (toStrings $.Values.brokers.drained)) }}

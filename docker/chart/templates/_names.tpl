@@ -39,11 +39,24 @@ are voters: two StatefulSets would restart two brokers at once.
 {{ include "ottla.name" . }}-broker-0.{{ include "ottla.domain" . }}:9094
 {{- end }}
 
-{{/* Where clients outside Kubernetes reach a broker. Takes a dict with `root` and `id`, which is 0 by default. */}}
+{{/*
+Where clients outside Kubernetes reach a broker. Takes a dict with `root` and optionally `id`. Without `id`, the address
+has variables, which each node replaces with its own id and port.
+*/}}
 {{- define "ottla.externalAddress" -}}
 {{- $external := .root.Values.external }}
-{{- $port := eq $external.type "NodePort" | ternary (add $external.firstNodePort (int .id)) $external.port -}}
-{{ $external.host | replace "{id}" (toString (int .id)) }}:{{ $port }}
+{{- $id := "${env:NODE_ID}" }}
+{{- $nodePort := "${dir:/etc/node:port}" }}
+{{- if hasKey . "id" }}
+{{- $id = toString .id }}
+{{- $nodePort = add $external.firstNodePort .id }}
+{{- end -}}
+{{ $external.host | replace "{id}" $id }}:{{ eq $external.type "NodePort" | ternary $nodePort $external.port }}
+{{- end }}
+
+{{/* `helm upgrade --reuse-values` does not add the defaults of a newer chart, so the default is repeated here. */}}
+{{- define "ottla.readinessDelay" -}}
+{{ dig "readinessDelaySeconds" 35 .Values.brokers | int }}
 {{- end }}
 
 {{- define "ottla.subject" -}}

@@ -67,7 +67,10 @@ env:
   {{- end }}
 volumeMounts:
   - { name: data, mountPath: /data }
-  - { name: config, mountPath: /etc/ottla, readOnly: true }
+  - { name: files, mountPath: /etc/ottla, readOnly: true }
+  {{- if include "ottla.hasPortFile" . }}
+  - { name: files, subPathExpr: port-$(NODE_ID), mountPath: /etc/node/port, readOnly: true }
+  {{- end }}
   {{- if .root.Values.tls.secret }}
   - { name: tls, mountPath: /etc/tls, readOnly: true }
   {{- end }}

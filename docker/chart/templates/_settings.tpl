@@ -119,9 +119,14 @@ super.users: "User:{{ prepend $values.acls.superUsers (include "ottla.subject" .
 {{- $key := "config.providers.env.param.allowlist.pattern" }}
 {{- $_ := set $wiring $key (printf "%s|%s" (get $wiring $key) $variable) }}
 {{- end }}
+{{- $paths := list "/etc/tls" }}
 {{- if .root.Values.secretFiles }}
-{{- $_ := set $wiring "config.providers.dir.param.allowed.paths" "/etc/tls,/etc/secrets" }}
+{{- $paths = append $paths "/etc/secrets" }}
 {{- end }}
+{{- if include "ottla.hasPortFile" . }}
+{{- $paths = append $paths "/etc/node" }}
+{{- end }}
+{{- $_ := set $wiring "config.providers.dir.param.allowed.paths" (join "," $paths) }}
 {{- include "ottla.properties" $wiring | trim }}
 {{ include "ottla.properties" $settings }}
 {{- end }}
@@ -134,4 +139,20 @@ security.protocol=SSL
 {{- else -}}
 security.protocol=PLAINTEXT
 {{- end }}
+{{- end }}
+
+{{- define "ottla.zoneProperties" -}}
+# No node runs with this file. Checking it stops a pod without a zone, which would be a broker without a rack.
+process.roles=broker
+node.id=0
+controller.quorum.voters=1@localhost:9093
+controller.listener.names=CONTROLLER
+listeners=PLAINTEXT://localhost:9092
+config.providers=env,file
+config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider
+config.providers.file.class=org.apache.kafka.common.config.provider.FileConfigProvider
+# Fails if the label is missing.
+broker.rack=${file:/etc/pod/labels:topology.kubernetes.io/zone}
+# Fails if the label is empty, which broker.rack would allow.
+remote.log.metadata.manager.listener.name=${env:ZONE}
 {{- end }}

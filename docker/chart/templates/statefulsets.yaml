@@ -1,7 +1,7 @@
 {{- $name := include "ottla.name" . }}
 {{- $config := "--config=/etc/ottla/node-$(NODE_ID).properties" }}
 {{- range $pool := include "ottla.pools" . | fromJsonArray }}
-{{- $context := dict "root" $ "pool" $pool "isVoter" true }}
+{{- $context := dict "root" $ "pool" $pool }}
 {{- $selector := include "ottla.selector" $ | fromYaml | merge (dict "app.kubernetes.io/component" $pool.name) }}
 ---
 apiVersion: apps/v1
@@ -27,7 +27,7 @@ spec:
         {{- merge (dict) $selector ($.Values.podLabels | default dict) | toYaml | nindent 8 }}
       annotations:
         kubectl.kubernetes.io/default-container: ottla
-        checksum/config: {{ include "ottla.serverProperties" $context | sha256sum | quote }}
+        {{- include "ottla.fileAnnotations" $context | nindent 8 }}
         {{- if and $.Values.tls.secret (not $.Values.tls.combinedPem) }}
         {{- $secret := lookup "v1" "Secret" $.Release.Namespace $.Values.tls.secret }}
         checksum/certificate: {{ dig "data" "tls.crt" "" $secret | sha256sum | quote }}
@@ -74,6 +74,10 @@ spec:
           {{- include "ottla.nodeContainer" $context | nindent 10 }}
       containers:
         - name: ottla
+          {{- if $.Values.maintenance }}
+          args: [idle]
+          {{- include "ottla.nodeContainer" $context | nindent 10 }}
+          {{- else }}
           args: [serve, {{ $config }}, --log-format={{ $.Values.logFormat }}]
           {{- include "ottla.nodeContainer" $context | nindent 10 }}
           ports:
@@ -106,12 +110,23 @@ spec:
           # A broker is ready when it is back in its ISRs, and its peers reach it. Rolling updates and evictions wait for that.
           readinessProbe:
             httpGet: { path: "/ready?reached=true", port: metrics }
+            {{- if $pool.isBroker }}
+            # Clients may still have the previous pod's address in a DNS cache. If the next broker stopped before that
+            # entry expires, it would hand its partitions to a broker that those clients cannot reach. minReadySeconds
+            # is no substitute: evictions ignore it, and so do Parallel StatefulSets before Kubernetes 1.34.
+            initialDelaySeconds: {{ include "ottla.readinessDelay" $ }}
+            {{- end }}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 3
+          {{- end }}
       volumes:
-        - name: config
-          configMap: { name: {{ $name }}-{{ $pool.name }} }
+        # Charts up to 0.5.0 have a ConfigMap volume named `config`. Under that name, a server-side apply could merge
+        # the two volumes, and the API server would refuse the result.
+        - name: files
+          downwardAPI:
+            items:
+              {{- include "ottla.fileItems" $context | trim | nindent 14 }}
         {{- if $.Values.tls.secret }}
         - {{ include "ottla.tlsVolume" $ | indent 10 | trim }}
         {{- end }}

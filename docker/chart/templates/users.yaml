@@ -1,4 +1,4 @@
-{{- if .Values.scram.users -}}
+{{- if and .Values.scram.users (not .Values.maintenance) -}}
 # Not `format --add-scram`: that works only for a new cluster, and not with a comma in the password. Not a hook either,
 # so that Helm does not wait for the cluster. A Job is immutable and runs once, so each upgrade gives it a new name.
 {{- $run := list .Release.Revision .Chart.Version .Values | toJson | sha256sum | trunc 8 }}
@@ -31,7 +31,12 @@ spec:
             - user
             - set
             - {{ quote $user.name }}
+            {{- /* Ottla 0.5.0 and earlier can take the password only as an argument, which the process list shows. */}}
+            {{- if regexMatch `:v?0\.[1-5]\.\d+(@|$)` $.Values.image }}
             - --password=$(PASSWORD)
+            {{- else }}
+            - --password-env=PASSWORD
+            {{- end }}
             - --bootstrap-server={{ include "ottla.adminAddress" $ }}
             - --command-config=/etc/ottla/admin.properties
           env:
