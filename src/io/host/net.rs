@@ -14,6 +14,8 @@ use std::io;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::sync::OnceLock;
 
+use dns_lookup::{AddrInfoHints, LookupErrorKind, SockType};
+
 /// Socket options, named after the keys of Kafka's configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SocketOptions {
@@ -43,9 +45,24 @@ pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
 
 async fn ask_resolver(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     if_simulated!(process => crate::simulation::resolve(&process, host, port).await);
-    let name = (host.to_owned(), port);
-    let look_up = crate::task::blocking(move || std::net::ToSocketAddrs::to_socket_addrs(&name));
-    let found: Vec<SocketAddr> = look_up.await.map_err(io::Error::other)??.collect();
+    let name = host.to_owned();
+    crate::task::blocking(move || ask_c_library(&name, port)).await.map_err(io::Error::other)?
+}
+
+/// Calls `getaddrinfo`, and blocks until it returns. The error has the kind `NotFound` if the name server has answered
+/// that the name has no address. The standard library's lookup does not tell that answer from a failure of the server.
+fn ask_c_library(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+    let hints = AddrInfoHints { socktype: SockType::Stream.into(), ..AddrInfoHints::default() };
+    let entries = dns_lookup::getaddrinfo(Some(host), None, Some(hints)).map_err(|error| match error.kind() {
+        LookupErrorKind::NoName | LookupErrorKind::NoData => io::Error::new(io::ErrorKind::NotFound, error.to_string()),
+        _ => io::Error::from(error),
+    })?;
+    let mut found = Vec::new();
+    for entry in entries {
+        let mut address = entry?.sockaddr;
+        address.set_port(port);
+        found.push(address);
+    }
     if found.is_empty() {
         return Err(io::Error::new(io::ErrorKind::NotFound, "the name has no address"));
     }

@@ -26,6 +26,9 @@ const SLOW: Duration = Duration::from_secs(1);
 /// The last good addresses are dropped when lookups have failed for this long, because they may belong to another
 /// machine by then.
 const MAX_FAILING_MS: u64 = 3_600_000;
+/// A name that the name server does not know is reported only after this time. On Kubernetes, a pod's name disappears
+/// at each restart, until the new pod has an address and the name server's cache has expired.
+const MAX_UNKNOWN_MS: u64 = 120_000;
 /// If a name was not looked up for this long, its earlier failures are forgotten, because DNS may have worked in
 /// between. The time towards [`MAX_FAILING_MS`] then starts again.
 const MAX_GAP_MS: u64 = 600_000;
@@ -154,15 +157,14 @@ async fn run(host: String, sender: watch::Sender<Option<Answer>>) {
             asking.await
         }
     };
-    // Without a last good address, the caller gets the error, and reports it.
-    if let Err(error) = &result
-        && last_good(&host).is_some()
-    {
-        warn(&host, &error.to_string());
-    }
     let answer = result.map_err(|error| (error.kind(), error.to_string()));
+    let mut failure = None;
     if let Some(name) = NAMES.get().lock().get_mut(&host) {
         name.record(&answer);
+        failure = name.failure_to_report(&answer);
+    }
+    if let Some(cause) = failure {
+        warn(&host, &cause);
     }
     sender.send_replace(Some(answer));
     ANSWERED.get().notify_waiters();
@@ -198,6 +200,23 @@ impl Name {
         } else if self.failing_since.get_or_insert_with(monotonic).elapsed_ms() >= MAX_FAILING_MS {
             self.last_good = None;
         }
+    }
+
+    /// Returns the cause for a warning, if the answer that was just recorded deserves one.
+    fn failure_to_report(&self, answer: &Answer) -> Option<String> {
+        let Err((kind, cause)) = answer else { return None };
+        // Without a last good address, the caller of `look_up` gets the error, and reports it.
+        let is_hidden_from_callers = self.last_good.is_some();
+        if !is_hidden_from_callers {
+            return None;
+        }
+        if *kind != io::ErrorKind::NotFound {
+            return Some(cause.clone());
+        }
+        if self.failing_since?.elapsed_ms() < MAX_UNKNOWN_MS {
+            return None;
+        }
+        Some("the name has had no address for over two minutes, so its node may be down".to_owned())
     }
 }
 

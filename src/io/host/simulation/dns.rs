@@ -1,6 +1,6 @@
 //! The resolver of a simulated machine.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -18,6 +18,8 @@ pub struct DnsFaults {
     pub fails: bool,
     /// Names with a wrong address.
     pub stale: BTreeMap<String, IpAddr>,
+    /// Names that the name server does not know, like that of a pod which restarts.
+    pub unknown: BTreeSet<String>,
 }
 
 /// Returns the address of a machine's name, or of `localhost`.
@@ -30,6 +32,9 @@ pub(crate) async fn resolve(process: &Process, host: &str, port: u16) -> io::Res
     process.check_alive()?;
     if faults.fails {
         return Err(io::Error::other("the name server does not respond"));
+    }
+    if faults.unknown.contains(host) {
+        return Err(io::Error::new(ErrorKind::NotFound, "the name server does not know this name"));
     }
     let right = process.core().network.lock().resolve(host);
     match faults.stale.get(host).copied().or(right) {

@@ -77,7 +77,7 @@ troubles! {
     Accept "accept" OUTAGE "cannot accept connections on", "close connections, or raise its limit on open files";
     Controller "controller" DEGRADED "cannot work with the active controller for", CONNECTION;
     Apply "apply" WARNING "has not applied", "`ottla apply --dry-run` says why; correct the file, and restart the node";
-    Dns "dns" WARNING "gets slow or no answers from DNS for", "check its name servers; see docs/dns.md";
+    Dns "dns" WARNING "gets slow or no answers from DNS for", "check that name, and DNS; see docs/dns.md";
     Unreached "unreached" DEGRADED "cannot reach the restarted broker",
         "check that DNS has its new address, and the logins between the nodes";
     Replaced "replaced" DEGRADED "has stopped serving, because another process has registered as broker",

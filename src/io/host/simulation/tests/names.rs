@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crate::net::names;
 use crate::simulation::{DnsFaults, Machine, World};
+use crate::troubles::{self, Trouble};
 
 const SECOND: Duration = Duration::from_secs(1);
 const ELSEWHERE: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 9, 9));
@@ -30,7 +31,13 @@ impl Case {
     }
 
     fn move_peer(&self, delay: Duration) {
-        self.node.set_dns_faults(DnsFaults { delay, fails: false, stale: [("peer".to_owned(), ELSEWHERE)].into() });
+        let stale = [("peer".to_owned(), ELSEWHERE)].into();
+        self.node.set_dns_faults(DnsFaults { delay, stale, ..DnsFaults::default() });
+    }
+
+    fn warns_of_dns(&self) -> bool {
+        let lasting = self.world.run(&self.node, SECOND, async { troubles::lasting() }).unwrap();
+        lasting.iter().any(|it| it.kind == Trouble::Dns)
     }
 }
 
@@ -69,6 +76,30 @@ fn the_last_good_address_outlasts_an_hour_of_failures_and_no_more() {
     }
     case.look_up();
     assert_eq!(case.look_up(), Some(Err("peer:1: DNS: the name server does not respond".to_owned())));
+}
+
+#[test]
+fn a_failing_name_server_is_reported_at_once_and_an_unknown_name_only_if_it_stays_unknown() {
+    let case = Case::new();
+    case.look_up();
+    case.node.set_dns_faults(DnsFaults { fails: true, ..DnsFaults::default() });
+    case.look_up();
+    assert!(case.warns_of_dns());
+
+    let case = Case::new();
+    for _restart in 0..2 {
+        case.node.set_dns_faults(DnsFaults::default());
+        case.look_up();
+        case.node.set_dns_faults(DnsFaults { unknown: ["peer".to_owned()].into(), ..DnsFaults::default() });
+        for _ in 0..10 {
+            assert_eq!(case.look_up(), Some(Ok(case.peer)));
+            assert!(!case.warns_of_dns());
+            case.world.run_for(10 * SECOND);
+        }
+    }
+    case.world.run_for(30 * SECOND);
+    case.look_up();
+    assert!(case.warns_of_dns());
 }
 
 #[test]
