@@ -29,6 +29,9 @@ const NOT_SETTINGS: &[&str] = &[
     "KAFKA_JMX_HOSTNAME",
 ];
 
+/// The lists that test libraries join from their own listeners and the user's.
+const LISTENER_LISTS: [&str; 3] = ["listeners", "advertised.listeners", "listener.security.protocol.map"];
+
 /// Returns the settings from the container's `server.properties` and environment variables. `mounted` is the text of
 /// that file, and the variables override it. `log_dir` is the default for `log.dirs`. If there are no settings at all,
 /// this function ignores `log_dir` and returns the single-node defaults of the `apache/kafka` image.
@@ -64,6 +67,7 @@ pub fn container_settings(
     if settings.is_empty() {
         return Ok(preset::container());
     }
+    trim_listener_lists(&mut settings);
     if is_bitnami {
         bitnami::add_defaults(&mut settings, &variables)?;
     }
@@ -129,6 +133,16 @@ fn key_of(variable: &str) -> Option<String> {
     Some(name.to_lowercase().replace('_', ".").replace("...", "-").replace("..", "_"))
 }
 
+/// Removes a comma at the end of a list. Testcontainers for .NET leaves one if the user adds no listener, and the
+/// images of Kafka 3 accept that.
+fn trim_listener_lists(settings: &mut Settings) {
+    for key in LISTENER_LISTS {
+        if let Some(list) = settings.get_mut(key) {
+            list.truncate(list.trim_end_matches([',', ' ']).len());
+        }
+    }
+}
+
 /// Derives `listeners` from `advertised.listeners`: the same names and ports, bound to all interfaces.
 fn on_all_interfaces(advertised: &str) -> String {
     let listener = |text: &str| match (text.split_once("://"), text.rsplit_once(':')) {
@@ -149,21 +163,38 @@ fn replace_zookeeper(settings: &mut Settings) -> Result<(), ConfigError> {
         )));
     }
     let id = settings.get("node.id").or(settings.get("broker.id")).cloned().unwrap_or_else(|| "1".to_owned());
-    let listeners = settings.get("listeners").cloned().unwrap_or_else(|| "PLAINTEXT://:9092".to_owned());
-    let is_free = |port: &u16| !listeners.split(',').any(|listener| listener.ends_with(&format!(":{port}")));
-    let port = (9093..=u16::MAX).find(is_free).unwrap_or(9093);
-    let protocols = settings.get("listener.security.protocol.map").cloned();
-    let protocols = protocols.as_deref().unwrap_or("PLAINTEXT:PLAINTEXT").trim_end_matches([',', ' ']);
+    let listeners = settings.entry("listeners".to_owned()).or_insert_with(|| "PLAINTEXT://:9092".to_owned());
+    let voter = find_or_add_controller_listener(listeners);
+    let protocols = settings.entry("listener.security.protocol.map".to_owned());
+    let protocols = protocols.or_insert_with(|| "PLAINTEXT:PLAINTEXT".to_owned());
+    if !protocols.split(',').any(|entry| entry.trim().starts_with("CONTROLLER:")) {
+        protocols.push_str(",CONTROLLER:PLAINTEXT");
+    }
     settings.extend(
         [
             ("process.roles", "broker,controller".to_owned()),
-            ("controller.quorum.voters", format!("{id}@127.0.0.1:{port}")),
+            ("controller.quorum.voters", format!("{id}@{voter}")),
             ("node.id", id),
-            ("listeners", format!("{listeners},CONTROLLER://127.0.0.1:{port}")),
             ("controller.listener.names", "CONTROLLER".to_owned()),
-            ("listener.security.protocol.map", format!("{protocols},CONTROLLER:PLAINTEXT")),
         ]
         .map(|(key, value)| (key.to_owned(), value)),
     );
     Ok(())
+}
+
+/// Returns the address at which the node reaches its own listener CONTROLLER. Testcontainers for .NET names that
+/// listener even when it uses ZooKeeper. If `listeners` lacks the listener, it is added on an unused port.
+fn find_or_add_controller_listener(listeners: &mut String) -> String {
+    let named = listeners.split(',').find_map(|listener| listener.trim().strip_prefix("CONTROLLER://"));
+    if let Some(address) = named {
+        return match address.rsplit_once(':') {
+            Some(("" | "0.0.0.0", port)) => format!("127.0.0.1:{port}"),
+            _ => address.to_owned(),
+        };
+    }
+    let is_free = |port: &u16| !listeners.split(',').any(|listener| listener.ends_with(&format!(":{port}")));
+    let port = (9093..=u16::MAX).find(is_free).unwrap_or(9093);
+    let address = format!("127.0.0.1:{port}");
+    *listeners = format!("{listeners},CONTROLLER://{address}");
+    address
 }

@@ -87,6 +87,25 @@ fn a_zookeeper_in_the_same_container_is_replaced_by_a_single_voter_quorum() {
     );
 }
 
+/// That library ends a list with a comma, and names a CONTROLLER listener with ZooKeeper as well as with KRaft.
+#[test]
+fn the_variables_of_testcontainers_for_dotnet_configure_a_node() {
+    let common = [
+        ("KAFKA_LISTENERS", "PLAINTEXT://:9092,BROKER://:9093,CONTROLLER://:9099"),
+        ("KAFKA_ADVERTISED_LISTENERS", "PLAINTEXT://localhost:32768,BROKER://10.88.0.2:9093,"),
+        ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "BROKER:PLAINTEXT,CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT"),
+        ("KAFKA_INTER_BROKER_LISTENER_NAME", "BROKER"),
+        ("KAFKA_NODE_ID", "1"),
+        ("KAFKA_CONTROLLER_QUORUM_VOTERS", "1@127.0.0.1:9099"),
+    ];
+    let kraft = [("KAFKA_PROCESS_ROLES", "broker,controller"), ("KAFKA_CONTROLLER_LISTENER_NAMES", "CONTROLLER")];
+    let with_kraft = settings(&[&common[..], &kraft].concat(), "").unwrap();
+    let with_zookeeper = settings(&[&common[..], &[("KAFKA_ZOOKEEPER_CONNECT", "localhost:2181")]].concat(), "");
+    assert_eq!(with_zookeeper.unwrap(), with_kraft);
+    assert_eq!(with_kraft["advertised.listeners"], "PLAINTEXT://localhost:32768,BROKER://10.88.0.2:9093");
+    NodeConfig::from_settings(with_kraft).unwrap();
+}
+
 #[test]
 fn empty_listeners_are_derived_from_advertised_ones() {
     let variables = [("KAFKA_LISTENERS", ""), ("KAFKA_ADVERTISED_LISTENERS", "PLAINTEXT://localhost:9092")];

@@ -200,6 +200,26 @@ fn the_console_clients_write_and_read() {
 }
 
 #[test]
+fn a_group_is_described_by_its_state_and_by_its_members() {
+    let script = "kafka-topics $B --create --topic t --partitions 2
+        describe() { kafka-consumer-groups $B --describe --group g \"$@\" | tr -s ' '; }
+        ottla consume t --group g -b $A > /dev/null 2>&1 & trap 'kill -9 $!' EXIT
+        for _ in $(seq 600); do describe --members | grep -q ' 2$' && break; sleep 0.1; done
+        describe --state | sed \"s/$A/ADDRESS/\" | awk '{ print $1, $2, $3, $5, $6 }'
+        describe --members | awk '{ print $1, $5 }'";
+    let described = "GROUP COORDINATOR (ID) STATE #MEMBERS\ng ADDRESS (1) Stable 1\n \nGROUP #PARTITIONS\ng 2\n";
+    expect(
+        "group.initial.rebalance.delay.ms=0\n",
+        &[
+            (script, Ok(described)),
+            ("kafka-consumer-groups $B --describe --group g --offsets", Ok("CURRENT-OFFSET")),
+            ("kafka-consumer-groups $B --describe --group g --state --members", Err("--members")),
+            ("kafka-consumer-groups $B --delete --group g --state", Err("--state")),
+        ],
+    );
+}
+
+#[test]
 fn a_container_applies_its_file_by_the_name_in_its_certificate() {
     let trust = "ssl.truststore.type=PEM\nssl.truststore.location=ca.pem\n";
     let setup = Setup::new(&format!(
