@@ -78,6 +78,9 @@ pub enum Command {
         #[arg(required = true, last = true)]
         words: Vec<String>,
     },
+    /// Internal: keeps a maintenance pod of the Helm chart running, without a node.
+    #[command(hide = true)]
+    Idle,
     /// Internal: a node of `ottla run`.
     #[command(hide = true)]
     RunNode(run::node::Args),

@@ -5,6 +5,7 @@ mod allocator;
 mod args;
 mod container;
 mod format;
+mod idle;
 mod jaas_file;
 mod kafka_tools;
 mod logging;
@@ -88,6 +89,7 @@ fn main() -> ExitCode {
         Some(Command::RunNode(node)) => run::node::main(&node),
         Some(Command::RunLauncher(launcher)) => return run::launcher::main(&launcher),
         Some(Command::RunJanitor { directory }) => run::janitor::main(&directory),
+        Some(Command::Idle) => idle::idle(),
         Some(Command::Format(format)) => format::format(format),
         Some(Command::Metadata(command)) => command.run(),
         Some(Command::Container(container)) => {

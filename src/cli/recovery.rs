@@ -1,17 +1,17 @@
 //! `ottla metadata`: backs the metadata up, and rebuilds it.
 
-use std::fs::OpenOptions;
-use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+mod transfer;
 
-use anyhow::{Context, ensure};
+use std::path::PathBuf;
+
+use anyhow::Context;
 use config::NodeConfig;
 use host::clock;
 use model::NodeId;
-use quorum::recovery::{self, Archive, Choices, Outcome};
+use quorum::recovery::{self, Archive, Choices};
 
 use crate::{Failure, serve};
+use transfer::{Output, read};
 
 /// The commands of `ottla metadata`.
 #[derive(Debug, clap::Subcommand)]
@@ -22,6 +22,11 @@ pub enum Command {
         node: Node,
         #[command(flatten)]
         output: Output,
+    },
+    /// Checks that a file of these commands is complete and undamaged.
+    Verify {
+        /// The file, or `-` for the standard input.
+        file: PathBuf,
     },
     /// Saves a stopped node's copy of the metadata, and what its partitions' logs reveal, as a file for `rebuild`.
     Salvage {
@@ -34,7 +39,8 @@ pub enum Command {
     ///
     /// Takes the most complete copy of the metadata, and corrects it with what the partitions' logs reveal.
     Rebuild {
-        /// The file that `salvage` has written on each node, and any files from `backup`.
+        /// The file that `salvage` has written on each node, and any files from `backup`. One of them may be `-`,
+        /// the standard input.
         #[arg(required = true, value_name = "FILE")]
         files: Vec<PathBuf>,
         /// Starts from the copy of the metadata in this input file. Needed if the copies have diverged.
@@ -58,7 +64,7 @@ pub enum Command {
     Restore {
         #[command(flatten)]
         node: Node,
-        /// The file that `rebuild` has written.
+        /// The file that `rebuild` has written, or `-` for the standard input.
         file: PathBuf,
     },
 }
@@ -73,13 +79,6 @@ pub struct Node {
     overrides: Vec<String>,
 }
 
-#[derive(Debug, clap::Args)]
-pub struct Output {
-    /// The file to write, which must not exist. It holds secrets, so only its owner may read it.
-    #[arg(long, short, value_name = "FILE")]
-    output: PathBuf,
-}
-
 impl Command {
     /// Runs the command, and prints what it has done.
     pub fn run(self) -> Result<(), Failure> {
@@ -87,6 +86,10 @@ impl Command {
             Self::Backup { node, output } => {
                 let runtime = host::task::runtime().context("the runtime cannot be started")?;
                 output.write(&runtime.block_on(broker::back_up_metadata(node.read()?))?)?;
+            }
+            Self::Verify { file } => {
+                let Archive { cluster_id, end, .. } = read(&file)?;
+                serve::print_ready(&format!("complete: the metadata of cluster {cluster_id} up to offset {end}"));
             }
             Self::Salvage { node, output } => {
                 output.write(&recovery::salvage(&broker::stopped_node(&node.read()?)?, clock::now())?)?;
@@ -121,25 +124,4 @@ impl Node {
     fn read(&self) -> Result<NodeConfig, Failure> {
         serve::read(self.config.as_deref(), &self.overrides)
     }
-}
-
-impl Output {
-    /// Never replaces a file: an older one may be the last good copy.
-    fn write(&self, outcome: &Outcome) -> anyhow::Result<()> {
-        let (path, bytes) = (host::fs::absolute(&self.output)?, outcome.archive.to_bytes()?);
-        ensure!(!host::fs::exists(&path), "{} exists: choose another name", path.display());
-        let failed = || format!("{} cannot be written", path.display());
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path).with_context(failed)?;
-        if let Err(error) = file.write_all(&bytes).and_then(|()| file.sync_all()) {
-            host::fs::remove_file(&path)?;
-            return Err(error).with_context(failed);
-        }
-        host::fs::sync_dir(path.parent().unwrap_or(&path))?;
-        outcome.notes.iter().for_each(|note| serve::print_ready(note));
-        Ok(())
-    }
-}
-
-fn read(file: &Path) -> anyhow::Result<Archive> {
-    Archive::parse(&host::fs::read(file)?).with_context(|| file.display().to_string())
 }

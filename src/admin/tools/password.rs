@@ -35,6 +35,18 @@ pub async fn read(user: &str) -> Result<String, ToolError> {
     Ok(password)
 }
 
+/// Returns the whole value of an environment variable as a new password.
+///
+/// # Errors
+/// The variable is unset, empty or not UTF-8.
+pub fn from_variable(name: &str) -> Result<String, ToolError> {
+    match std::env::var(name) {
+        Ok(password) if !password.is_empty() => Ok(password),
+        // Leave the name out of the message. With `--password-env $SECRET`, the name would be the password itself.
+        _ => Err(ToolError::Usage("the variable that --password-env names is unset, empty or not UTF-8".to_owned())),
+    }
+}
+
 async fn typed_twice(user: &str) -> Result<String, ToolError> {
     prompt(&format!("New password for {user}: "))?;
     let password = line().await?;

@@ -62,6 +62,9 @@ pub struct SetArgs {
     /// Uses this password instead of reading one from stdin. Other local users may see it in the process list.
     #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
     password: Option<String>,
+    /// Takes the password from this environment variable, which the process list does not show.
+    #[arg(long, value_name = "NAME", conflicts_with = "password")]
+    password_env: Option<String>,
     /// Only checks whether the user could be added or changed. Reads no password.
     #[arg(long)]
     dry_run: bool,
@@ -135,9 +138,10 @@ async fn set(cluster: &mut Cluster, args: SetArgs) -> Result<Report, ToolError> 
     if args.dry_run {
         return preview(cluster, changes, [args.user], "set").await;
     }
-    let password = match args.password {
-        Some(password) => password,
-        None => password::read(&args.user).await?,
+    let password = match (args.password, &args.password_env) {
+        (Some(password), _) => password,
+        (None, Some(variable)) => password::from_variable(variable)?,
+        (None, None) => password::read(&args.user).await?,
     };
     let salt = host::random::bytes::<16>().to_vec();
     let salted = args.mechanism.salted_password(&password, &salt, args.iterations);

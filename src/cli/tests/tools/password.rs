@@ -77,6 +77,16 @@ async fn a_password_is_typed_twice_and_not_shown() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_password_comes_from_a_variable_that_is_set() {
+    let shell = Shell::start(&[]).await;
+    shell.fails("ottla user set alice --password-env SECRET <<< other", "is unset");
+    shell.fails("SECRET= ottla user set alice --password-env SECRET", "empty");
+    shell.ok("SECRET=wonderland ottla user set alice --password-env SECRET");
+    shell.until("ottla user list", |users| users.contains("alice"));
+    shell.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_change_to_the_user_of_the_brokers_gets_a_warning() {
     let jaas = r#"org.apache.kafka.common.security.scram.ScramLoginModule required username="node" password="x";"#;
     let shell = Shell::start(&[
