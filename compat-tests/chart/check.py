@@ -2,8 +2,8 @@
 
     OTTLA=/path/to/ottla python3 compat-tests/chart/check.py [SCENARIO]...
 
-It needs helm, kubectl, kube-apiserver, kube-controller-manager, etcd, openssl, kcat, iproute2 and util-linux in PATH,
-and the right to create user namespaces.
+It needs helm, kubectl, kube-apiserver, kube-controller-manager, etcd, openssl, kcat, git, tar, iproute2 and util-linux
+in PATH, and the right to create user namespaces.
 """
 
 import sys

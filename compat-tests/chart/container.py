@@ -19,6 +19,9 @@ class Container:
         self.is_ready = False
         # True while the container must not be restarted.
         self.is_held = False
+        # The time from the latest start of the process until the container was first ready.
+        self.seconds_to_ready: float | None = None
+        self._started_at = 0.0
         self._has_started = False
         self._restart_at = 0.0
         self._next_probe: dict[str, float] = {}
@@ -45,10 +48,13 @@ class Container:
         if self.process is None:
             if not self.is_held and time.monotonic() >= self._restart_at:
                 self.process = spawn(self.log, self.command, self.environment)
+                self._started_at, self.seconds_to_ready = time.monotonic(), None
         elif (code := self.process.poll()) is not None:
             self._ended(code)
         elif "startupProbe" in self.spec:
             self._run_probes(self.process)
+        else:
+            self.is_ready = True
 
     def stop(self, grace_period: int) -> None:
         if self.process is not None:
@@ -71,11 +77,14 @@ class Container:
             self._has_started = True
         if self._has_started and (verdict := self._probe("readinessProbe")) is not None:
             self.is_ready = verdict
+        if self.is_ready and self.seconds_to_ready is None:
+            self.seconds_to_ready = time.monotonic() - self._started_at
 
     def _probe(self, kind: str) -> bool | None:
         """Returns None if the probe is not due, or has failed less often than its threshold."""
         probe = self.spec[kind]
-        if time.monotonic() < self._next_probe.get(kind, 0):
+        first_probe = self._started_at + probe.get("initialDelaySeconds", 0)
+        if time.monotonic() < max(first_probe, self._next_probe.get(kind, 0)):
             return None
         self._next_probe[kind] = time.monotonic() + probe["periodSeconds"]
         ports = {port["name"]: port["containerPort"] for port in self.spec["ports"]}

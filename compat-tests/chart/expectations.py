@@ -2,6 +2,7 @@
 
 import json
 import signal
+import time
 import urllib.request
 from collections.abc import Callable
 
@@ -68,7 +69,7 @@ def is_not_ready_while_behind(release: Release, traffic: Traffic) -> None:
 
 
 def stops_at_bad_setting(release: Release, traffic: Traffic) -> None:
-    """An upgrade with an invalid setting costs one pod. The next upgrade repairs it."""
+    """An upgrade with an invalid setting costs one pod, even if another pod's container restarts."""
     before = release.nodes()
 
     def has_failed() -> bool:
@@ -78,14 +79,26 @@ def stops_at_bad_setting(release: Release, traffic: Traffic) -> None:
     release.apply(r"--set=config.log\.retention\.hours=soon")
     wait("the first pod to fail", has_failed)
     traffic.expect_progress()
-    release.apply()
-    release.wait_for_nodes([0, 1, 2])
+
+    old_pod = before[0]
+    failed_at = time.monotonic()
+    wait("the kubelet to refresh the old pod's files", lambda: old_pod.written_at > failed_at)
+    container = old_pod.containers["ottla"]
+    exits = len(container.exit_codes)
+    container.hold(signal.SIGKILL)
+    wait("the container to end", lambda: container.process is None)
+    container.is_held = False
+    wait("the container to come back or fail", lambda: container.is_ready or len(container.exit_codes) > exits + 1)
+    expect("exits of the old pod's container", container.exit_codes[exits:], [-signal.SIGKILL])
+    traffic.expect_progress()
     expect("replaced nodes", [node for node in sorted(before) if before[node].deleted.is_set()], [2])
 
 
 def rolls(release: Release, traffic: Traffic, upgrade: Callable[[], None]) -> None:
     """An upgrade replaces all nodes. Each stops cleanly, and two brokers or two controllers are never down at once."""
     before = release.nodes()
+    # A pod with an invalid setting has not got past its init container.
+    running = [pod.containers["ottla"] for pod in before.values() if "ottla" in pod.containers]
     most_down = 0
 
     def is_replaced() -> bool:
@@ -99,7 +112,7 @@ def rolls(release: Release, traffic: Traffic, upgrade: Callable[[], None]) -> No
     wait("all pods to be replaced", is_replaced)
     release.wait_for_nodes(sorted(before))
     expect("most pods of a StatefulSet that were down at once", most_down, 1)
-    expect("exit codes after SIGTERM", {pod.containers["ottla"].exit_codes[-1] for pod in before.values()}, {0})
+    expect("exit codes after SIGTERM", {container.exit_codes[-1] for container in running}, {0})
     traffic.expect_progress()
 
 

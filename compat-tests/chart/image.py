@@ -29,12 +29,17 @@ class Image:
     def entrypoint(self, network: str, user: int, group: int, mounts: list[tuple[Path, str, bool]]) -> list[str]:
         """Creates a container's root, and returns the command that runs the program in it, without capabilities.
 
-        Each mount has a directory, its path in the container, and whether it is read-only.
+        Each mount has a directory or a file, its path in the container, and whether it is read-only.
         """
         root = Path(tempfile.mkdtemp(prefix="root-", dir=HOME))
         shutil.copytree(self.files, root, copy_function=os.link, dirs_exist_ok=True)
-        for _, path, _ in mounts:
-            (root / path.lstrip("/")).mkdir(parents=True)
+        for source, path, _ in mounts:
+            target = root / path.lstrip("/")
+            target.parent.mkdir(parents=True, exist_ok=True)
+            if source.is_dir():
+                target.mkdir()
+            else:
+                target.touch()
         run("mount", "--bind", "-o", "ro", root, root)
         run("mount", "--bind", self.ottla, root / "ottla")
         run("mount", "--rbind", "/proc", root / "proc")

@@ -28,7 +28,8 @@ class Pod:
         self.is_ready = False
         self.is_gone = False
         self._status: Json = {}
-        self._written_at = 0.0
+        # When the files of the volumes were last brought up to date.
+        self.written_at = 0.0
 
     def run(self) -> None:
         sandbox.add_network(self.network, self.address)
@@ -57,7 +58,7 @@ class Pod:
         while containers and not self.deleted.wait(0.1):
             for container in containers:
                 container.step()
-            self.is_ready = all(container.is_ready for container in containers)
+            self.is_ready = phase == "Running" and all(container.is_ready for container in containers)
             self._report(phase)
             self._refresh_volumes()
             containers = [it for it in containers if restarts_after_success or not it.has_succeeded()]
@@ -71,8 +72,8 @@ class Pod:
         return self.containers[spec["name"]]
 
     def _refresh_volumes(self) -> None:
-        if time.monotonic() >= self._written_at + VOLUME_REFRESH:
-            self._written_at = time.monotonic()
+        if time.monotonic() >= self.written_at + VOLUME_REFRESH:
+            self.written_at = time.monotonic()
             # An uninstallation removes the ConfigMaps before the pods.
             with contextlib.suppress(Failure):
                 self.inputs.write_volumes()

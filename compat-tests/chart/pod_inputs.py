@@ -20,12 +20,14 @@ class PodInputs:
         return {variable["name"]: self._value(variable["valueFrom"]) for variable in container["env"]}
 
     def arguments(self, container: Json) -> list[str]:
-        variables = self.environment(container)
-        return [re.sub(r"\$\((\w+)\)", lambda found: variables[found[1]], text) for text in container["args"]]
+        return [self._expand(text, container) for text in container["args"]]
 
     def mounts(self, container: Json) -> list[tuple[Path, str, bool]]:
-        mounts = container["volumeMounts"]
-        return [(self._directory(it["name"]), it["mountPath"], it.get("readOnly", False)) for it in mounts]
+        mounts = []
+        for mount in container["volumeMounts"]:
+            source = self._directory(mount["name"]) / self._expand(mount.get("subPathExpr", ""), container)
+            mounts.append((source, mount["mountPath"], mount.get("readOnly", False)))
+        return mounts
 
     def write_volumes(self) -> None:
         """Creates the volumes, or brings their files up to date."""
@@ -36,11 +38,16 @@ class PodInputs:
                 (directory / "lost+found").mkdir(mode=0, exist_ok=True)
                 continue
             mode, files = self._files(volume)
+            for stale in {path.name for path in directory.iterdir()} - files.keys():
+                (directory / stale).unlink()
             for file, text in files.items():
                 if not (directory / file).exists() or (directory / file).read_text() != text:
                     (directory / "..new").write_text(text)
                     (directory / "..new").chmod(mode)
                     (directory / "..new").replace(directory / file)
+
+    def _expand(self, text: str, container: Json) -> str:
+        return re.sub(r"\$\((\w+)\)", lambda found: self.environment(container)[found[1]], text)
 
     def _directory(self, volume: str) -> Path:
         if claim := self.volumes[volume].get("persistentVolumeClaim"):
@@ -70,6 +77,8 @@ class PodInputs:
             return "\n".join(f"{key}={json.dumps(value)}" for key, value in sorted(labels.items()))
         if label := re.fullmatch(r"metadata\.labels\['(.+)'\]", path):
             return str(labels.get(label[1], ""))
+        if annotation := re.fullmatch(r"metadata\.annotations\['(.+)'\]", path):
+            return str(self.metadata["annotations"][annotation[1]])
         raise Failure(f"the field {path} is not implemented")
 
     def _data(self, kind: str, name: str) -> dict[str, str]:

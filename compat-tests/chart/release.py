@@ -10,6 +10,8 @@ from support import Json, expect, run, wait
 
 CHART = Path(__file__).resolve().parents[2] / "docker/chart"
 IMAGE = "--set=image=registry.invalid/ottla:check"
+# The check's DNS has no cache, so most scenarios save the time.
+NO_DELAY = "--set=brokers.readinessDelaySeconds=0"
 
 
 class Release:
@@ -28,16 +30,25 @@ class Release:
 
     def apply(self, *options: str) -> None:
         """Installs or upgrades the release. The options of earlier calls do not carry over."""
-        helm("upgrade", "--install", "--reset-values", "ottla", CHART, *self.options, *options)
+        helm("upgrade", "--install", "--reset-values", "ottla", CHART, *self.options, NO_DELAY, *options)
+
+    def apply_chart(self, chart: Path, *options: str) -> None:
+        """Installs or upgrades the release with this chart, and leaves the readiness delay to `options`."""
+        helm("upgrade", "--install", "ottla", chart, *self.options, *options)
 
     def apply_rendered(self, *options: str) -> None:
         """Applies the output of `helm template`, as deployment tools do that give Helm no access to the cluster."""
-        manifests = helm("template", "ottla", CHART, *self.options, *options)
+        manifests = helm("template", "ottla", CHART, *self.options, NO_DELAY, *options)
         kubectl("apply", "--server-side", "--force-conflicts", "--dry-run=server", "-f", "-", stdin=manifests)
 
     def uninstall(self) -> None:
         helm("uninstall", "ottla", f"--namespace={self.namespace}")
         wait("the pods to end", lambda: not self.pods() and not self.objects("pods"))
+
+    def delete_stateful_sets(self) -> None:
+        selector = "--selector=app.kubernetes.io/instance=ottla"
+        kubectl("delete", "statefulset", f"--namespace={self.namespace}", selector, "--cascade=foreground")
+        wait("the pods to end", lambda: not self.nodes())
 
     def put_secret(self, name: str, data: dict[str, str]) -> None:
         secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": data}
@@ -69,10 +80,13 @@ class Release:
 
     def execute(self, node: int, *arguments: str) -> str:
         """Runs `ottla` in a node's container, as `kubectl exec` does."""
+        return run(*self.command(node, *arguments))
+
+    def command(self, node: int, *arguments: str) -> list[str]:
         container = self.nodes()[node].containers["ottla"]
         entrypoint = container.command[: container.command.index("/ottla") + 1]
         variables = [f"{name}={value}" for name, value in container.environment.items()]
-        return run("env", "-i", *variables, *entrypoint, *arguments)
+        return ["env", "-i", *variables, *entrypoint, *arguments]
 
     def admin(self, *arguments: str) -> Json:
         """Runs a tool as docs/kubernetes.md describes."""

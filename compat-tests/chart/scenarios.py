@@ -8,6 +8,8 @@ from certificates import Authority
 from control_plane import helm, kubectl
 from kcat import kcat
 from kubelet import Kubelet
+from last_release import last_release
+from rebuild import rebuild
 from registry_client import Registry
 from release import CHART, IMAGE, Release
 from support import expect, refused, run, wait
@@ -27,6 +29,7 @@ def bad_values(_: Kubelet) -> None:
         ("controllers.replicas=2", "controllers"),
         ("brokers.replicas=2", "at least controllers.replicas"),
         ("clusterId=short", "clusterId"),
+        ("brokers.readinessDelaySeconds=-1", "readinessDelaySeconds"),
         ("podSecurityContext.runAsUser=0", "runAsUser"),
         (f"fullnameOverride={'a' * 42}", "41 characters"),
         ("scram.enabled=true", "need tls.secret"),
@@ -56,6 +59,10 @@ def default(kubelet: Kubelet) -> None:
     expectations.survives_kill(release, traffic, expectations.coordinator(release))
     expectations.is_not_ready_while_behind(release, traffic)
     expectations.stops_at_bad_setting(release, traffic)
+    old_pods = [release.nodes()[node] for node in [0, 1]]
+    release.apply()
+    release.wait_for_nodes([0, 1, 2])
+    expect("pods that the correction replaces", [pod.name for pod in old_pods if pod.deleted.is_set()], [])
 
     # --set-json yields a float, as a values file does.
     setting = '--set-json=config={"log.retention.bytes":10737418240}'
@@ -133,6 +140,9 @@ def secure(kubelet: Kubelet) -> None:
     release.apply()
     expectations.installed(release, [0, 1, 2])
     wait("the Job", lambda: [job["status"].get("succeeded") for job in release.objects("jobs").values()] == [1])
+    [job] = [pod for pod in release.pods() if pod not in release.nodes().values()]
+    arguments = [word for container in job.containers.values() for word in container.command]
+    expect("arguments with a password", [word for word in arguments if PASSWORD in word or "first" in word], [])
     racks = [broker["rack"] for broker in release.admin("broker", "list")["brokers"]]
     expect("racks", racks, ["zone-a", "zone-b", "zone-c"])
     expectations.is_scraped(release)
@@ -250,5 +260,16 @@ def no_zone(kubelet: Kubelet) -> None:
 
 SCENARIOS: dict[str, Callable[[Kubelet], None]] = {
     scenario.__name__: scenario
-    for scenario in [bad_values, default, dedicated, secure, single, external, schema_registry, no_zone]
+    for scenario in [
+        bad_values,
+        default,
+        dedicated,
+        secure,
+        single,
+        external,
+        schema_registry,
+        no_zone,
+        last_release,
+        rebuild,
+    ]
 }
