@@ -34,7 +34,7 @@ services:
         /opt/kafka/bin/kafka-topics.sh --bootstrap-server kafka:9092 --describe --topic orders | grep 'PartitionCount: 3'
         /opt/kafka/bin/kafka-consumer-groups.sh --bootstrap-server kafka:9092 --list | grep -x shop
         /opt/kafka/bin/kafka-consumer-groups.sh --bootstrap-server kafka:9092 --describe --group shop --state \
-          | grep -E '^shop +kafka:9092 +\(1\) +- +Empty +0'
+          | grep -E '^shop +kafka:9092 +\(1\) +uniform +Empty +0'
         /opt/kafka/bin/kafka-consumer-groups.sh --bootstrap-server kafka:9092 --describe --group shop --members \
           | grep '#PARTITIONS'
         wget -q -O - http://kafka:8081/schemas/types | grep AVRO
