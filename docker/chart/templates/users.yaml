@@ -32,7 +32,7 @@ spec:
             - set
             - {{ quote $user.name }}
             {{- /* Ottla 0.5.0 and earlier can take the password only as an argument, which the process list shows. */}}
-            {{- if regexMatch `:v?0\.[1-5]\.\d+(@|$)` $.Values.image }}
+            {{- if regexMatch `:v?0\.([1-4]\.\d+|5\.0)(@|$)` $.Values.image }}
             - --password=$(PASSWORD)
             {{- else }}
             - --password-env=PASSWORD
