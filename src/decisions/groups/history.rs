@@ -3,6 +3,7 @@
 //!
 //! The history is kept only in memory and is lost when the coordinator moves. Three limits bound its size, no matter
 //! what clients send: [`MAX_EVENTS`] per group, [`MAX_TEXT`] per string, and [`MAX_BYTES`] for all groups together.
+//! A group's history ends when the group is deleted or expires.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -77,6 +78,9 @@ pub(crate) struct Histories {
     /// The sequence number of the first event of the latest [`Decision`] (the coordinator's output for one input).
     /// [`Self::revert`] removes that event and all later ones.
     decision: u64,
+    /// The groups that the latest [`Decision`] has deleted. Their events are kept until the next decision, because the
+    /// deletion may still be reverted.
+    deleted: Vec<GroupId>,
     /// The size of all events in bytes.
     bytes: usize,
     /// The entry that says when the recorded history starts and why earlier events are missing. All groups share it.
@@ -88,11 +92,25 @@ impl Histories {
     pub(crate) fn new(loaded: Timestamp) -> Self {
         let reason = "this broker became the coordinator of the group; earlier events are not known";
         let start = GroupEvent { timestamp: loaded, ..event(NO_MEMBER, reason) };
-        Self { events: BTreeMap::new(), groups: BTreeMap::new(), next: 0, decision: 0, bytes: 0, start }
+        Self {
+            events: BTreeMap::new(),
+            groups: BTreeMap::new(),
+            next: 0,
+            decision: 0,
+            deleted: Vec::new(),
+            bytes: 0,
+            start,
+        }
     }
 
-    /// Adds the events of a [`Decision`], and drops the oldest events if a limit is exceeded.
-    pub(crate) fn add(&mut self, at: Timestamp, events: Vec<(GroupId, GroupEvent)>) {
+    /// Adds the events of a [`Decision`], and drops the oldest events if a limit is exceeded. `deleted` has the groups
+    /// that the decision deletes.
+    pub(crate) fn add(&mut self, at: Timestamp, events: Vec<(GroupId, GroupEvent)>, deleted: Vec<GroupId>) {
+        for group in std::mem::replace(&mut self.deleted, deleted) {
+            for number in self.groups.remove(&group).unwrap_or_default() {
+                self.remove(number);
+            }
+        }
         self.decision = self.next;
         for (group, event) in events {
             self.bytes += size(&group, &event);
@@ -115,6 +133,7 @@ impl Histories {
     /// Removes the events of the latest [`Decision`]. Called when its records cannot be written to
     /// `__consumer_offsets`.
     pub(crate) fn revert(&mut self) {
+        self.deleted.clear();
         while let Some(number) = self.events.keys().next_back().copied().filter(|number| *number >= self.decision) {
             self.remove(number);
         }

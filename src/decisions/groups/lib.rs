@@ -93,6 +93,8 @@ pub struct Groups {
     topic_checks: modern::TopicChecks,
     share_changes: share::PendingChanges,
     history: Histories,
+    /// The wall-clock time at which this coordinator finished loading its partition.
+    loaded_at: Timestamp,
     expiry_clock: ExpiryClock,
     /// The timer that fired in the last event. If the log rejects that event's records, the timer is set again.
     fired_timer: Option<(GroupId, Timer)>,
@@ -111,6 +113,7 @@ impl Groups {
             topic_checks: modern::TopicChecks::default(),
             share_changes: share::PendingChanges::default(),
             history: Histories::new(Timestamp(0)),
+            loaded_at: Timestamp(0),
             expiry_clock: ExpiryClock::default(),
             fired_timer: None,
         }
@@ -151,13 +154,15 @@ pub(crate) struct Decision {
     pub(crate) effects: Vec<Effect>,
     /// The entries to add to the groups' rebalance histories.
     pub(crate) events: Vec<(GroupId, GroupEvent)>,
+    /// The groups that are deleted, and whose histories end.
+    pub(crate) deleted: Vec<GroupId>,
     /// The wall-clock time, for timestamps in records. Deadlines use the steady clock, which handlers receive as `now`.
     pub(crate) wall: Timestamp,
 }
 
 impl Decision {
     fn new(wall: Timestamp) -> Self {
-        Self { records: vec![], effects: Vec::with_capacity(1), events: vec![], wall }
+        Self { records: vec![], effects: Vec::with_capacity(1), events: vec![], deleted: vec![], wall }
     }
 
     pub(crate) fn respond<C: Call<Request, Response>>(&mut self, to: ReplyTo<C>, reply: C::Reply) {
@@ -217,9 +222,9 @@ impl Machine for Groups {
                 self.expire(state, self.expiry_clock.now(), &mut out);
             }
         }
-        let Decision { records, effects, events, .. } = out;
+        let Decision { records, effects, events, deleted, .. } = out;
         consumer::invariants::assert_epochs_rise(state, &records);
-        self.history.add(at.wall, events);
+        self.history.add(at.wall, events, deleted);
         Outcome { records, effects, atomic, scope }
     }
 
@@ -418,6 +423,7 @@ impl Groups {
     /// Starts the sessions of all members after the partition was loaded.
     fn on_loaded(&mut self, state: &State, now: Timestamp, out: &mut Decision) {
         self.history = Histories::new(out.wall);
+        self.loaded_at = out.wall;
         for (id, group) in &state.groups {
             match group {
                 Group::Classic(saved) => self.load_classic_group(now, id, saved, out),

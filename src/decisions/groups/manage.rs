@@ -120,6 +120,7 @@ impl Groups {
             }
             Group::Streams(_) => out.records.extend(self.delete_streams_group(id)),
         }
+        out.deleted.push(id.clone());
     }
 }
 

@@ -41,6 +41,8 @@ pub struct ObservedGroup {
     pub has_pending_offsets: bool,
     /// The recent events, oldest first.
     pub events: Vec<GroupEvent>,
+    /// The wall-clock time at which this broker became the coordinator. An earlier commit was made elsewhere.
+    pub coordinated_since: Timestamp,
 }
 
 /// Identifies a client across rejoins: unlike the member id, these fields stay the same when it leaves and joins again.
@@ -108,6 +110,7 @@ impl Groups {
         let events = self.history.after(id, events_after);
         let has_pending_offsets = state.offsets.has_open(id);
         let mut observed = ObservedGroup { id: id.clone(), has_pending_offsets, events, ..ObservedGroup::default() };
+        observed.coordinated_since = self.loaded_at;
         match (self.classic_group(id), group) {
             (Some(classic), _) => {
                 observed.epoch = classic.generation;

@@ -32,7 +32,7 @@ impl Groups {
             self.timers.set(&group, timer, at.now.plus_ms(RETRY_MS));
         }
         debug_assert!(out.records.is_empty(), "reverting must write no records: {:?}", out.records);
-        self.history.add(at.wall, out.events);
+        self.history.add(at.wall, out.events, out.deleted);
         out.effects
     }
 

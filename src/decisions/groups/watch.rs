@@ -2,10 +2,12 @@
 //!
 //! In each round, the broker observes its groups and sends the [`Watch::questions`] to the partition leaders. It then
 //! passes the observations and the answers to [`Watch::update`]. A partition whose leader gives no answer raises no
-//! warning. `offsets.rs` checks the progress of a group, and `rebalances.rs` checks its members.
+//! warning. `offsets.rs` checks the progress of a group, `rhythm.rs` learns how often it commits, and `rebalances.rs`
+//! checks its members.
 
 mod offsets;
 mod rebalances;
+mod rhythm;
 #[cfg(test)]
 mod tests;
 mod usage;
@@ -112,7 +114,10 @@ impl Kind {
         match self {
             Self::Lost => "write the records again if they are needed; if the group is no longer used, delete it",
             Self::Retention => "raise the topic's retention, and start or speed up the consumers",
-            Self::Stalled => "see the consumer's log; to skip a record, stop the members and use `ottla group seek`",
+            Self::Stalled => {
+                "see the consumer's log; if it is meant to commit this rarely, raise ottla.group.stall.ms; if it \
+                 cannot process a record, stop the members and skip that record with `ottla group seek`"
+            }
             Self::Rebalancing => {
                 "see `ottla group describe --events`; a slow consumer needs a higher max.poll.interval.ms or fewer records in each poll"
             }

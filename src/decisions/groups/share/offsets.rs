@@ -137,6 +137,7 @@ impl Groups {
     /// Deletes a group that has neither members nor state.
     pub(crate) fn delete_share_group(&mut self, id: &GroupId, out: &mut Decision) {
         out.records.extend(records::tombstones(id));
+        out.deleted.push(id.clone());
         self.timers.cancel_all(id);
         self.forget(id);
     }

@@ -91,3 +91,18 @@ fn a_group_keeps_its_latest_events() {
     let events = script.shard.machine().history.of("g");
     assert_eq!((events.len(), events[0].client_id.as_str(), events[49].client_id.as_str()), (50, "10", "59"));
 }
+
+#[test]
+fn the_history_ends_with_its_group_unless_the_deletion_is_rejected() {
+    let mut script = stable(&["a"]);
+    leave(&mut script, 1, vec![leaving(&id("a"), None)]);
+    let before = history(&script);
+    let delete = || Event::Request { to: Token(1), request: Request::DeleteGroup(DeleteGroup("g".into())) };
+    let append = script.shard.on_event(script.now, delete()).append;
+    script.shard.on_append_rejected(script.now, &append.unwrap());
+    script.event("", Event::Tick);
+    assert_eq!(history(&script), before);
+    script.event("", delete());
+    script.event("", Event::Tick);
+    assert_eq!([before.lines().count() > 1, history(&script).lines().count() > 1], [true, false]);
+}

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use model::{Offset, Timestamp, TopicPartition};
 use wire::own_fields::UnreadAnswer;
 
+use super::rhythm::Rhythm;
 use super::{Finding, Kind, Question, Round, duration};
 use crate::ObservedGroup;
 
@@ -26,6 +27,7 @@ pub(super) struct Progress {
     loss: Option<Box<(Finding, Timestamp)>>,
     /// The `max.poll.interval.ms` of the group's most recent members.
     poll_interval_ms: Option<i32>,
+    rhythm: Rhythm,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -56,7 +58,8 @@ impl Progress {
     }
 
     pub(super) fn is_stalled(&self, stall_ms: i64) -> bool {
-        self.lagging.values().any(|it| it.stalled_ms >= stall_ms)
+        let limit_ms = self.rhythm.limit_ms(stall_ms);
+        self.lagging.values().any(|it| it.stalled_ms >= limit_ms)
     }
 
     pub(super) fn has_lag(&self) -> bool {
@@ -72,6 +75,12 @@ impl Progress {
         }
     }
 
+    /// Returns the longest time that a record had been waiting, in the partitions whose offsets have just advanced.
+    fn ended_pause_ms(&self, group: &ObservedGroup) -> i64 {
+        let ended = self.lagging.iter().filter(|(at, it)| committed_in(group, at) > Some(it.committed));
+        ended.map(|(_, it)| it.stalled_ms).max().unwrap_or_default()
+    }
+
     pub(super) fn update(
         &mut self,
         group: &ObservedGroup,
@@ -80,10 +89,14 @@ impl Progress {
         elapsed_ms: i64,
     ) -> Vec<Finding> {
         self.poll_interval_ms = group.rebalance_timeout_ms.or(self.poll_interval_ms);
+        self.rhythm.update(group, self.ended_pause_ms(group), round);
+        let limit_ms = self.rhythm.limit_ms(round.stall_ms);
         // librdkafka leaves its group when the application hangs for `max.poll.interval.ms`, so a stall of that length
         // must keep counting without members. Subtract three rounds, because a stall is noticed late.
         let hung_ms =
             self.poll_interval_ms.map_or(i64::MAX, |ms| i64::from(ms) - 3 * elapsed_ms).clamp(1, round.stall_ms);
+        // But members that leave during a usual pause were stopped, and did not hang.
+        let hung_ms = hung_ms.max(self.rhythm.usual_ms() * 5 / 4);
         let mut lagging = BTreeMap::new();
         let mut worst = BTreeMap::<Kind, Worst>::new();
         for (at, offset) in committed(group) {
@@ -128,7 +141,7 @@ impl Progress {
                     );
                     found(Kind::Retention, used.into(), message);
                 }
-                if state.stalled_ms >= round.stall_ms {
+                if state.stalled_ms >= limit_ms {
                     let time = duration(state.stalled_ms);
                     let message = format!("has not moved from offset {offset} of {at} for {time}, with a lag of {lag}");
                     found(Kind::Stalled, state.stalled_ms, message);

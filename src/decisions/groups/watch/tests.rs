@@ -51,6 +51,18 @@ impl Scene {
         self.group = with_offset(&self.group, offset);
     }
 
+    /// Writes a record, lets it wait for `rounds`, and commits it. Returns true if the group was called stalled.
+    fn pause(&mut self, rounds: usize) -> bool {
+        self.log.push(true);
+        let is_stalled = !self.rounds(rounds).is_empty();
+        self.commit(self.log.len() as i64);
+        is_stalled
+    }
+
+    fn pauses(&mut self, rounds: &[usize]) -> Vec<bool> {
+        rounds.iter().map(|rounds| self.pause(*rounds)).collect()
+    }
+
     fn happens(&mut self, after_ms: i64, reason: &str) {
         let timestamp = self.now.plus_ms(after_ms);
         self.group.events.push(GroupEvent { timestamp, ..event(["member", "app", "/10.0.0.1"], reason) });
@@ -221,4 +233,72 @@ fn a_job_that_reads_everything_and_closes_does_not_keep_rebalancing() {
         }
         assert_eq!(scene.rounds(1).len(), warnings);
     }
+}
+
+#[test]
+fn a_group_that_commits_rarely_but_regularly_is_stalled_only_after_twice_its_pause() {
+    let mut scene = Scene::new("", 0);
+    assert_eq!(scene.pauses(&[10, 10, 10, 3, 10, 10]), [true, true, false, false, false, false]);
+    scene.log.push(true);
+    assert!(scene.rounds(17).is_empty());
+    assert_eq!(scene.rounds(1), ["has not moved from offset 6 of t-0 for 2 min, with a lag of 1"]);
+}
+
+#[test]
+fn a_group_that_usually_commits_promptly_is_stalled_as_soon_as_ever() {
+    let incidents: [&[usize]; 4] = [&[], &[1, 1, 20], &[20, 20, 1, 1], &[20, 1, 1, 20, 1, 1, 20]];
+    for earlier in incidents {
+        let mut scene = Scene::new("", 0);
+        scene.pauses(earlier);
+        assert!(scene.pause(5), "after {earlier:?}");
+    }
+}
+
+#[test]
+fn idle_times_and_very_long_pauses_teach_no_rhythm() {
+    let mut idle = Scene::new("", 0);
+    for _ in 0..4 {
+        idle.rounds(20);
+        idle.pause(1);
+    }
+    let mut slow = Scene::new("", 0);
+    slow.pauses(&[33; 4]);
+    assert!(idle.pause(5) && slow.pause(5));
+}
+
+#[test]
+fn partitions_that_wait_at_the_same_time_make_one_pause() {
+    let mut scene = Scene::new("rr", 0);
+    let commit = |scene: &mut Scene, offsets: [i64; 2]| {
+        let of_second = with_offset(&scene.group, offsets[1]).offsets.remove(0).1;
+        scene.commit(offsets[0]);
+        scene.group.offsets.push(("u".into(), of_second));
+    };
+    for (offsets, rounds) in [([0, 0], 20), ([1, 0], 2), ([1, 1], 3)] {
+        commit(&mut scene, offsets);
+        scene.rounds(rounds);
+    }
+    assert_eq!(scene.rounds(1).len(), 1);
+}
+
+#[test]
+fn a_new_coordinator_warns_falsely_at_most_once() {
+    for rounds_left in 1..=20 {
+        let mut scene = Scene::new("", 0);
+        // The last commit was at the time 0.
+        scene.now = Timestamp((20 - rounds_left as i64) * ROUND_MS + 1);
+        scene.group.coordinated_since = scene.now;
+        let warnings = scene.pauses(&[rounds_left, 20, 20, 20, 20]);
+        assert!(warnings.iter().filter(|it| **it).count() <= 1, "{rounds_left}: {warnings:?}");
+    }
+}
+
+#[test]
+fn a_group_that_is_stopped_during_its_usual_pause_is_not_stalled() {
+    let mut scene = Scene::new("", 0);
+    scene.pauses(&[10, 10]);
+    scene.log.push(true);
+    scene.rounds(9);
+    scene.group.members.clear();
+    assert!(scene.rounds(50).is_empty());
 }
