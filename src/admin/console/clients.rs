@@ -81,12 +81,16 @@ fn creations(clients: &[BusyClient]) -> Markup {
     layout::card("Who created the most in the last ten minutes", table.all(clients))
 }
 
+fn name(client: &ClientReport) -> Markup {
+    html! {
+        a.name href=(link("/clients", &[("id", &client.id.to_string())])) { (client.info.client_id) }
+        @if client.dropped > 0 { " " (layout::badge(Tone::Warn, "series dropped")) }
+    }
+}
+
 fn table() -> Table<'static, ClientReport> {
     let table = Table::<ClientReport>::new("No clients found.")
-        .text(
-            "Client",
-            |it| html! { a.name href=(link("/clients", &[("id", &it.id.to_string())])) { (it.info.client_id) } },
-        )
+        .text("Client", name)
         .by_text(|it| &it.info.client_id)
         .text("Address", |it| html! { (it.info.address) })
         .wide()
@@ -123,6 +127,14 @@ fn metrics(client: &ClientReport) -> View {
             (client.silent_ms / 1_000) " s ago"
         }
     };
-    View::new(&client.info.client_id, "Clients", layout::card_with("Metrics", about, table))
-        .under("Clients", "/clients")
+    let content = html! {
+        @if client.dropped > 0 {
+            (layout::notice(Tone::Warn, html! {
+                (format::count(client.dropped)) " more series in this client's latest push exceed the broker's limits. "
+                "To see the ones that matter, subscribe to fewer metrics."
+            }))
+        }
+        (layout::card_with("Metrics", about, table))
+    };
+    View::new(&client.info.client_id, "Clients", content).under("Clients", "/clients")
 }

@@ -17,21 +17,23 @@ use model::{ErrorCode, Timestamp, Uuid, cut};
 use parking_lot::Mutex;
 use sorting::Collect as _;
 
-use crate::{Kind, Page};
-use payload::{DataPoint, Series};
+use crate::{Kind, Page, metrics};
+use payload::{DataPoint, Decoded, Series};
 pub use subscription::{ClientInfo, Subscription};
 
 /// The maximum number of clients. At the limit, a new client replaces the least recently seen one
 /// (`ClientMetricsManager.CACHE_MAX_SIZE`).
 const MAX_CLIENTS: usize = 16_384;
-/// The maximum number of series per client. Additional series are dropped.
-const MAX_SERIES: usize = 500;
+/// The maximum number of series per client. Additional series are dropped. Java's consumer pushes seven series for
+/// each of its partitions.
+const MAX_SERIES: usize = 2_000;
 /// The maximum number of series across all clients. Additional series are dropped.
 const MAX_TOTAL_SERIES: usize = 100_000;
 /// The maximum length in bytes of a client id, software name or version, metric name, or label. Longer strings are
 /// truncated.
 const MAX_TEXT: usize = 200;
-/// An idle client expires after three push intervals or this many milliseconds, whichever is longer.
+/// An idle client expires after three push intervals or this many milliseconds, whichever is longer. A client that
+/// has shut down expires after this time, which lets Prometheus scrape its last push.
 const MIN_EXPIRY_MS: i64 = 60_000;
 /// The push interval of clients without a subscription, in milliseconds. Longer intervals in subscriptions are capped
 /// at this value.
@@ -59,7 +61,16 @@ struct Client {
     last_push: Option<Timestamp>,
     is_terminating: bool,
     last_error: ErrorCode,
+    pushed: Pushed,
+}
+
+/// The metrics of a client's latest push.
+#[derive(Debug, Default)]
+struct Pushed {
+    time: Timestamp,
     series: BTreeMap<Series, f64>,
+    /// The number of series that exceeded a limit.
+    dropped: usize,
 }
 
 /// A client with the metrics that it has pushed.
@@ -73,6 +84,8 @@ pub struct ClientReport {
     pub silent_ms: i64,
     /// Its metrics, sorted by name.
     pub metrics: Vec<ClientMetric>,
+    /// The number of series in its latest push that are not in `metrics`, because they exceed a limit.
+    pub dropped: usize,
 }
 
 /// A metric of a client.
@@ -128,8 +141,10 @@ impl ClientTelemetry {
         for (id, client) in clients {
             let subscription = ClientSubscription::of(*id, &client.info, subscriptions);
             if subscription != client.subscription {
-                let series = std::mem::take(&mut client.series);
-                *client = Client { series, ..Client::new(client.info.clone(), subscription, client.last_seen) };
+                // A client without a subscription stops pushing, so no later push would end its series.
+                let goes_on_pushing = !subscription.metrics.is_empty();
+                let pushed = if goes_on_pushing { std::mem::take(&mut client.pushed) } else { Pushed::default() };
+                *client = Client { pushed, ..Client::new(client.info.clone(), subscription, client.last_seen) };
             }
         }
     }
@@ -172,12 +187,12 @@ impl ClientTelemetry {
         };
         checked?;
         // Decode without holding the lock.
-        let points = payload::decode(push).ok_or(ErrorCode::InvalidRecord);
+        let decoded = payload::decode(push).ok_or(ErrorCode::InvalidRecord);
         let mut state = self.0.lock();
-        let mut room = state.room(now);
+        let room = state.room(id, now);
         let Some(client) = state.clients.get_mut(&id) else { return Ok(()) };
-        match points {
-            Ok(points) => points.into_iter().for_each(|point| client.record(point, &mut room)),
+        match decoded {
+            Ok(decoded) => client.pushed.replace(decoded, room, now),
             Err(error) => {
                 client.last_error = error;
                 return Err(error);
@@ -189,7 +204,7 @@ impl ClientTelemetry {
     /// Evicts expired clients, and returns the remaining clients with their metrics.
     pub fn reports(&self, now: Timestamp) -> Vec<ClientReport> {
         let mut state = self.0.lock();
-        state.clients.retain(|_, client| !client.has_expired(now));
+        state.expire(now);
         let metric = |(series, value): (&Series, &f64)| ClientMetric {
             name: series.name.clone(),
             labels: series.labels.clone(),
@@ -199,7 +214,8 @@ impl ClientTelemetry {
             id: *id,
             info: client.info.clone(),
             silent_ms: now.ms_since(client.last_seen),
-            metrics: client.series.iter().map(metric).collect(),
+            metrics: client.pushed.series.iter().map(metric).collect(),
+            dropped: client.pushed.dropped,
         };
         state.clients.iter().map(report).collect()
     }
@@ -208,12 +224,14 @@ impl ClientTelemetry {
     /// `org.apache.kafka.producer.x` becomes `org_apache_kafka_producer_x`.
     pub fn write(&self, page: &mut Page, now: Timestamp) {
         let mut state = self.0.lock();
-        state.clients.retain(|_, client| !client.has_expired(now));
+        state.expire(now);
+        let dropped: usize = state.clients.values().map(|client| client.pushed.dropped).sum();
+        page.value(&metrics::CLIENT_SERIES_DROPPED, dropped as f64);
         // Prometheus allows only one type per metric name. If clients disagree about the type, use the first type
         // found.
         let mut by_name: BTreeMap<&str, (Kind, Vec<ClientValue<'_>>)> = BTreeMap::new();
         for (id, client) in &state.clients {
-            for (series, value) in &client.series {
+            for (series, value) in &client.pushed.series {
                 let (_, values) = by_name.entry(&series.name).or_insert((series.kind, Vec::new()));
                 values.push((*id, client, series, *value));
             }
@@ -231,13 +249,29 @@ impl ClientTelemetry {
 }
 
 impl State {
-    /// Returns the number of series that may still be added. Near the limit, evicts expired clients first.
-    fn room(&mut self, now: Timestamp) -> usize {
-        let count = |state: &Self| state.clients.values().map(|client| client.series.len()).sum::<usize>();
-        if count(self) + MAX_SERIES > MAX_TOTAL_SERIES {
-            self.clients.retain(|_, client| !client.has_expired(now));
+    /// Forgets the clients that have gone silent. Also forgets the metrics of a client that still sends requests, but
+    /// has not pushed successfully for as long.
+    fn expire(&mut self, now: Timestamp) {
+        self.clients.retain(|_, client| now.ms_since(client.last_seen) <= client.expiry_ms());
+        for client in self.clients.values_mut() {
+            if now.ms_since(client.pushed.time) > client.expiry_ms() {
+                client.pushed = Pushed::default();
+            }
         }
-        MAX_TOTAL_SERIES.saturating_sub(count(self))
+    }
+
+    /// Returns the number of series that the other clients leave for the client `id`. Near the limit, evicts expired
+    /// clients first.
+    fn room(&mut self, id: Uuid, now: Timestamp) -> usize {
+        if self.series_of_others(id) + MAX_SERIES > MAX_TOTAL_SERIES {
+            self.expire(now);
+        }
+        MAX_TOTAL_SERIES.saturating_sub(self.series_of_others(id))
+    }
+
+    fn series_of_others(&self, id: Uuid) -> usize {
+        let others = self.clients.iter().filter(|(other, _)| **other != id);
+        others.map(|(_, client)| client.pushed.series.len()).sum()
     }
 
     /// Returns the client with this id. Adds it if it is new.
@@ -269,7 +303,7 @@ impl Client {
             last_push: None,
             is_terminating: false,
             last_error: ErrorCode::None,
-            series: BTreeMap::new(),
+            pushed: Pushed::default(),
         }
     }
 
@@ -296,20 +330,32 @@ impl Client {
         if push.metrics.len() > push.max_bytes { Err(ErrorCode::TelemetryTooLarge) } else { Ok(()) }
     }
 
-    /// Stores a data point; deltas are accumulated. `room` is how many more series fit under the broker-wide limit.
-    fn record(&mut self, DataPoint { series, value, is_increment }: DataPoint, room: &mut usize) {
-        if !self.series.contains_key(&series) {
-            if self.series.len() >= MAX_SERIES || *room == 0 {
-                return;
-            }
-            *room -= 1;
+    /// Returns how long this client, and the metrics of its latest push, are kept.
+    fn expiry_ms(&self) -> i64 {
+        if self.is_terminating {
+            return MIN_EXPIRY_MS;
         }
-        let stored = self.series.entry(series).or_default();
-        *stored = if is_increment { *stored + value } else { value };
+        (i64::from(self.subscription.interval_ms) * 3).max(MIN_EXPIRY_MS)
     }
+}
 
-    fn has_expired(&self, now: Timestamp) -> bool {
-        now.ms_since(self.last_seen) > (i64::from(self.subscription.interval_ms) * 3).max(MIN_EXPIRY_MS)
+impl Pushed {
+    /// Replaces the metrics with those of the next push, and keeps at most `room` series. A series that the push lacks
+    /// ends, such as the lag of a partition that a consumer has given away. A delta is added to the previous value.
+    fn replace(&mut self, decoded: Decoded, room: usize, now: Timestamp) {
+        let before = std::mem::take(&mut self.series);
+        self.time = now;
+        self.dropped = decoded.dropped;
+        for DataPoint { series, mut value, is_increment } in decoded.points {
+            if self.series.len() >= room {
+                self.dropped += 1;
+                continue;
+            }
+            if is_increment {
+                value += self.series.get(&series).or(before.get(&series)).copied().unwrap_or_default();
+            }
+            self.series.insert(series, value);
+        }
     }
 }
 

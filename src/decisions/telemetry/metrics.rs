@@ -425,6 +425,8 @@ metrics! {
     Counter CREATED "ottla_created_total" "New producer ids, groups, topics and connections of all clients, by kind.";
     Gauge CREATED_BY_CLIENT "ottla_created_by_client"
         "What the ten busiest clients of each kind have created in the last ten minutes, by principal and client id.";
+    Gauge CLIENT_SERIES_DROPPED "ottla_client_series_dropped"
+        "Series in the latest pushes of clients (KIP-714) that are not reported, because they exceed a limit.";
     Gauge PRODUCER_IDS_BUDGET "ottla_producer_ids_budget" "The producer ids that the broker should hold at most.";
     Counter PRODUCER_IDS_FORGOTTEN "ottla_producer_ids_forgotten_total" "Producer ids that the budget has expired early.";
     Counter PRODUCER_IDS_DELAYED "ottla_producer_ids_delayed_total" "First batches of producers that the budget has delayed or refused.";

@@ -41,6 +41,14 @@ pub(super) struct DataPoint {
     pub(super) is_increment: bool,
 }
 
+/// The gauges and sums in a payload.
+#[derive(Debug, Default)]
+pub(super) struct Decoded {
+    pub(super) points: Vec<DataPoint>,
+    /// The number of data points that exceed the per-client series limit, or that [`read_point`] rejects.
+    pub(super) dropped: usize,
+}
+
 /// Returns the compression codec with this id.
 pub(super) fn codec(id: i8) -> Option<Compression> {
     let codecs = [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd];
@@ -48,21 +56,21 @@ pub(super) fn codec(id: i8) -> Option<Compression> {
 }
 
 /// Returns the gauges and sums in a payload, up to the per-client series limit; `None` if the payload is malformed.
-pub(super) fn decode(push: Push<'_>) -> Option<Vec<DataPoint>> {
+pub(super) fn decode(push: Push<'_>) -> Option<Decoded> {
     let payload = match codec(push.compression)? {
         Compression::None => Cow::Borrowed(push.metrics),
         codec => Cow::Owned(decompress(codec, push.metrics, push.max_bytes.saturating_mul(MAX_EXPANSION)).ok()?),
     };
-    let mut points = Vec::new();
+    let mut decoded = Decoded::default();
     // Descend through `MetricsData.resource_metrics`, `ResourceMetrics.scope_metrics` and `ScopeMetrics.metrics`.
     for_each_message(&payload, 1, |resource| {
-        for_each_message(resource, 2, |scope| for_each_message(scope, 2, |metric| read_metric(metric, &mut points)))
+        for_each_message(resource, 2, |scope| for_each_message(scope, 2, |metric| read_metric(metric, &mut decoded)))
     })?;
-    Some(points)
+    Some(decoded)
 }
 
-/// Appends the data points of a `Metric` to `points`.
-fn read_metric(metric: &[u8], points: &mut Vec<DataPoint>) -> Option<()> {
+/// Appends the data points of a `Metric` to `decoded`.
+fn read_metric(metric: &[u8], decoded: &mut Decoded) -> Option<()> {
     let (mut name, mut gauge, mut sum) = (&[][..], None, None);
     for_each_field(metric, |field| {
         match field {
@@ -90,10 +98,13 @@ fn read_metric(metric: &[u8], points: &mut Vec<DataPoint>) -> Option<()> {
     let suffix = if kind == Kind::Counter && !name.ends_with("total") { "_total" } else { "" };
     let name = format!("{prefix}{}{suffix}", prometheus_name(&name));
     for_each_message(gauge.or(sum).unwrap_or_default(), 1, |point| {
-        if points.len() < MAX_SERIES
+        if decoded.points.len() < MAX_SERIES
             && let Some((labels, value)) = read_point(point)?
         {
-            points.push(DataPoint { series: Series { name: name.clone(), kind, labels }, value, is_increment });
+            let series = Series { name: name.clone(), kind, labels };
+            decoded.points.push(DataPoint { series, value, is_increment });
+        } else {
+            decoded.dropped += 1;
         }
         Some(())
     })

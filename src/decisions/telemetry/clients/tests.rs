@@ -79,7 +79,7 @@ fn a_client_pushes_at_its_interval_and_its_metrics_are_reported() {
 
     let mut page = Page::default();
     telemetry.write(&mut page, later.plus_ms(61_000));
-    assert_eq!(page.into_text(), "", "the client should expire after an idle minute");
+    assert!(!page.into_text().contains("billing"), "the client should expire after an idle minute");
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn the_series_and_labels_of_a_client_are_limited() {
     let names: Vec<String> = (0..17).map(|number| format!("label{number}")).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let many_labels = field(1, &point(1.0, &names));
-    let points = (0..2_000).flat_map(|number| field(1, &point(1.0, &[&format!("a{number}")])));
+    let points = (0..MAX_SERIES + 7).flat_map(|number| field(1, &point(1.0, &[&format!("a{number}")])));
     let gauge = many_labels.into_iter().chain(points).collect::<Vec<u8>>();
     let bytes = payload(&field(2, &[field(1, b"x"), field(5, &gauge)].concat()));
     let push = push(&subscription, &bytes);
@@ -131,7 +131,9 @@ fn the_series_and_labels_of_a_client_are_limited() {
     let mut page = Page::default();
     telemetry.write(&mut page, Timestamp(0));
     let text = page.into_text();
-    assert_eq!(text.lines().filter(|line| !line.starts_with('#')).count(), MAX_SERIES);
+    assert_eq!(text.lines().filter(|line| line.starts_with("client_x")).count(), MAX_SERIES);
+    assert!(text.contains("\nottla_client_series_dropped 8\n"));
+    assert_eq!(telemetry.reports(Timestamp(0))[0].dropped, 8);
     assert!(!text.contains("label0"));
 }
 
@@ -180,4 +182,54 @@ fn a_name_that_is_pushed_with_two_types_is_declared_once() {
     let counter = [field(1, b"x.total"), field(7, &sum)].concat();
     let text = scrape_after_push(&[field(2, &gauge), field(2, &counter)].concat());
     assert_eq!(text.matches("# TYPE client_x_total").count(), 1, "{text}");
+}
+
+/// Returns a payload with a lag for each of these partitions.
+fn lags(partitions: std::ops::Range<usize>) -> Vec<u8> {
+    let points = Vec::from_iter(partitions.flat_map(|number| field(1, &point(1.0, &[&format!("p{number}")]))));
+    payload(&field(2, &[field(1, b"lag"), field(5, &points)].concat()))
+}
+
+fn reported_series(telemetry: &ClientTelemetry, now: Timestamp) -> usize {
+    telemetry.reports(now).iter().map(|client| client.metrics.len()).sum()
+}
+
+#[test]
+fn a_series_ends_with_the_first_push_that_lacks_it() {
+    let telemetry = subscribed("client_id=billing");
+    let subscription = telemetry.subscription(ID, info(), Timestamp(0)).unwrap();
+    for (now, partitions) in [(0, 0..800), (1_000, 700..900), (2_000, 0..0)] {
+        let bytes = lags(partitions.clone());
+        assert_eq!(telemetry.push(ID, info(), push(&subscription, &bytes), Timestamp(now)), Ok(()));
+        assert_eq!(reported_series(&telemetry, Timestamp(now)), partitions.len());
+    }
+}
+
+#[test]
+fn series_end_when_a_client_stops_pushing() {
+    let after_one_push = |interval_ms, is_terminating| {
+        let telemetry = ClientTelemetry::default();
+        telemetry.set_subscriptions(vec![Subscription::new(vec!["*".to_owned()], interval_ms, &[]).unwrap()]);
+        let subscription = telemetry.subscription(ID, info(), Timestamp(0)).unwrap();
+        let bytes = lags(0..2);
+        telemetry.push(ID, info(), Push { is_terminating, ..push(&subscription, &bytes) }, Timestamp(0)).unwrap();
+        assert_eq!(reported_series(&telemetry, Timestamp(60_000)), 2);
+        telemetry
+    };
+    let unsubscribed = after_one_push(1_000, false);
+    unsubscribed.set_subscriptions(Vec::new());
+    let only_asking = after_one_push(1_000, false);
+    only_asking.subscription(ID, info(), Timestamp(60_000)).unwrap();
+    let shut_down = after_one_push(300_000, true);
+    for telemetry in [unsubscribed, only_asking, shut_down] {
+        assert_eq!(reported_series(&telemetry, Timestamp(60_001)), 0);
+    }
+}
+
+#[test]
+fn series_beyond_the_room_of_the_broker_are_counted() {
+    let subscription = ClientSubscription::of(ID, &info(), &[]);
+    let mut pushed = Pushed::default();
+    pushed.replace(payload::decode(push(&subscription, &lags(0..5))).unwrap(), 3, Timestamp(0));
+    assert_eq!((pushed.series.len(), pushed.dropped), (3, 2));
 }
