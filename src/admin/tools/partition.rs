@@ -17,7 +17,7 @@ mod reassignment_file;
 pub mod replicas;
 mod skip;
 pub mod state;
-mod throttle;
+pub(crate) mod throttle;
 pub mod verify;
 
 use client::cluster::Cluster;

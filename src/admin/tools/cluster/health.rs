@@ -9,6 +9,7 @@ mod probes;
 mod problem;
 mod redundancy;
 mod remote_storage;
+mod throttles;
 mod topics;
 mod transactions;
 mod troubles;
@@ -27,6 +28,7 @@ use crate::connect::command_line;
 use crate::error::ToolError;
 use crate::partition::low_throttle::low_throttle;
 use crate::partition::state::{self, PartitionState};
+use crate::partition::throttle;
 use crate::report::{Report, counted, lines};
 use crate::time::parse_duration;
 use crate::txn::hanging::MIN_AGE_MS;
@@ -128,7 +130,7 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
     let registered = registered(cluster, &partitions).await?;
     let down: Vec<i32> = registered.iter().filter(|it| it.is_fenced).map(|it| it.broker_id.0).collect();
     let running: Vec<i32> = registered.iter().filter(|it| !it.is_fenced).map(|it| it.broker_id.0).collect();
-    let (topic_problems, mut warnings) = examine_topics(cluster, &partitions, &running, &down).await?;
+    let (topic_problems, mut warnings) = examine_topics(cluster, &partitions, &running, &down, is_quorum_down).await?;
 
     let (mut listed_brokers, mut reachable, mut repairs) = (Vec::new(), Vec::new(), Vec::new());
     let mut dropped = Vec::new();
@@ -203,18 +205,25 @@ async fn examine_topics(
     partitions: &[PartitionState],
     running: &[i32],
     down: &[i32],
+    is_quorum_down: bool,
 ) -> Result<(Vec<Problem>, Vec<Problem>), ToolError> {
     let topics: Vec<&[PartitionState]> = partitions.chunk_by(|a, b| a.topic == b.topic).collect();
     let resources: Vec<Resource> =
         topics.iter().flat_map(|it| it.first()).map(|it| Resource::topic(&it.topic)).collect();
-    let described = configs::describe_visible(cluster, &resources, Some(&topics::CONFIGS)).await?;
+    let keys = [topics::CONFIGS, throttle::REPLICAS].concat();
+    let described = configs::describe_visible(cluster, &resources, Some(&keys)).await?;
     let topics = Vec::from_iter(topics.into_iter().zip(described.into_iter().map(configs::values)));
     let redundancy = redundancy::check(cluster, &topics, running.len() + down.len()).await;
+    let mut warnings = redundancy.warnings;
+    // Only the active controller can tell that no partition is being moved.
+    if !is_quorum_down {
+        warnings.extend(throttles::unused(cluster, &topics).await);
+    }
     let context = topics::Context { running, down, command: &|arguments| command_line(cluster, arguments) };
     let mut problems = Vec::new();
     for (partitions, configs) in &topics {
         problems.extend(topics::problems(partitions, configs, &context));
     }
     problems.extend(redundancy.problems);
-    Ok((problems, redundancy.warnings))
+    Ok((problems, warnings))
 }

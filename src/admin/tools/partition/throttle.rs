@@ -25,7 +25,8 @@ use crate::error::ToolError;
 use crate::report::note;
 
 const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
-const REPLICAS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
+/// The topic configurations that list the throttled replicas, as `[leader, follower]`.
+pub const REPLICAS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 /// The impossible partition number that identifies a mark in a list of throttled replicas (see the module's comment).
 /// It is also the broker id of the last mark, which only separates the entries and names no broker.
 const MARK: i32 = i32::MAX;
@@ -220,6 +221,11 @@ async fn rates(cluster: &mut Cluster, ids: &[i32]) -> Result<Vec<(i32, Configs)>
     let mut described = configs::describe_all(cluster, &brokers, Some(&RATES)).await?;
     described.iter_mut().for_each(|configs| configs.retain(|config| config.config_source == SET_ON_BROKER));
     Ok(ids.iter().copied().zip(described.into_iter().map(configs::values)).collect())
+}
+
+/// Returns true if a topic's configurations hold the throttle of a move.
+pub fn is_marked(configs: &Configs) -> bool {
+    REPLICAS.iter().filter_map(|key| configs.get(*key)).any(|list| marks(list).next().is_some())
 }
 
 fn marked_brokers(lists: &BTreeMap<String, Configs>) -> BTreeSet<i32> {

@@ -1,5 +1,6 @@
 //! Finds topics that would lose records if a single disk failed: those with too few replicas, and those whose
-//! `min.insync.replicas` is too low.
+//! `min.insync.replicas` is too low. Also finds those whose minimum is so high that they refuse writes when one broker
+//! stops.
 
 use client::cluster::Cluster;
 use model::InternalTopic;
@@ -14,7 +15,7 @@ use crate::report::counted;
 /// The number of topics that one warning names.
 const MAX_NAMED: usize = 10;
 
-/// The partitions of a topic, and its [`super::topics::CONFIGS`].
+/// The partitions of a topic, and those of its configurations that health reads.
 pub type Topic<'a> = (&'a [PartitionState], Configs);
 
 /// What the check has found.
@@ -67,6 +68,9 @@ fn findings(topics: &[Topic<'_>], brokers: usize, low_settings: &[&str], command
     if brokers >= InternalTopic::REPLICAS && !unreplicated.is_empty() {
         found.warnings.push(one_replica(&unreplicated, brokers, command));
     }
+    if brokers >= InternalTopic::REPLICAS {
+        found.warnings.extend(without_spare_replica(topics, brokers, command));
+    }
     found
 }
 
@@ -98,18 +102,59 @@ fn has_low_min_isr(topic: InternalTopic, partitions: &[PartitionState], configs:
         && partitions.iter().all(is_replicated)
 }
 
+/// Warns of the topics that need all of their replicas in sync. Those with two replicas share one warning, and should
+/// get a third. Those with more share another, and should require fewer.
+fn without_spare_replica(topics: &[Topic<'_>], brokers: usize, command: &dyn Fn(&str) -> String) -> Vec<Problem> {
+    let mut with_two = Vec::new();
+    let mut with_more = Vec::new();
+    for (partitions, configs) in topics {
+        let Some(weakest) = partitions.iter().min_by_key(|it| it.target().len()) else { continue };
+        let replicas = weakest.target().len();
+        let min_isr: usize = configs.get("min.insync.replicas").and_then(|value| value.parse().ok()).unwrap_or(1);
+        let is_reported_already = replicas == 1 || lacks_replicas(partitions, brokers);
+        if is_reported_already || replicas > min_isr {
+            continue;
+        }
+        if replicas == 2 {
+            with_two.push(weakest.topic.as_str());
+        } else {
+            with_more.push(weakest.topic.as_str());
+        }
+    }
+    let remedies =
+        [(with_two, "partition move", "--replication-factor 3"), (with_more, "config set", "min.insync.replicas=2")];
+    let mut warnings = Vec::new();
+    for (names, verb, change) in remedies {
+        if names.is_empty() {
+            continue;
+        }
+        let message =
+            "min.insync.replicas leaves no replica to spare, so acks=all is rejected while one broker is down";
+        warnings.push(problem(Risk, subject(&names), message, advice(&names, verb, change, command)));
+    }
+    warnings
+}
+
+fn subject(topics: &[&str]) -> String {
+    match topics {
+        [only] => format!("topic {only}"),
+        _ => format!("{} topics", topics.len()),
+    }
+}
+
+/// Advises the command `verb` with the first few topics, followed by the argument `change`.
+fn advice(topics: &[&str], verb: &str, change: &str, command: &dyn Fn(&str) -> String) -> String {
+    let named = String::from_iter(topics.iter().take(MAX_NAMED).map(|topic| format!("--topic={topic} ")));
+    let others = if topics.len() > MAX_NAMED { ", then do the same for the others" } else { "" };
+    format!("run `{}`{others}", command(&format!("{verb} {named}{change}")))
+}
+
 /// Returns the one warning for all of the users' topics that have a single replica.
 fn one_replica(topics: &[&str], brokers: usize, command: &dyn Fn(&str) -> String) -> Problem {
-    let (subject, owner) = match topics {
-        [only] => (format!("topic {only}"), "its"),
-        _ => (format!("{} topics", topics.len()), "their"),
-    };
+    let owner = if topics.len() == 1 { "its" } else { "their" };
     let message = format!("only one replica among {brokers} brokers, so a lost disk loses {owner} records");
-    let named = String::from_iter(topics.iter().take(MAX_NAMED).map(|topic| format!("--topic={topic} ")));
-    let replicate = command(&format!("partition move {named}--replication-factor 3"));
-    let others = if topics.len() > MAX_NAMED { ", then do the same for the others" } else { "" };
-    let advice = format!("run `{replicate}`{others}; new topics get default.replication.factor");
-    problem(Risk, subject, message, advice)
+    let replicate = advice(topics, "partition move", "--replication-factor 3", command);
+    problem(Risk, subject(topics), message, format!("{replicate}; new topics get default.replication.factor"))
 }
 
 #[cfg(test)]
@@ -158,5 +203,16 @@ mod tests {
             warning: topic __transaction_state: has min.insync.replicas=1, so an acknowledged record may be on one disk only; run `config set --topic __transaction_state min.insync.replicas=2`
         "#]].assert_eq(&text(3, &topics));
         assert_eq!(text(2, &[("__transaction_state", 2, "1")]), "");
+    }
+
+    #[test]
+    fn a_topic_that_needs_all_of_its_replicas_gets_a_warning_among_three_brokers() {
+        let topics = [("a", 2, "2"), ("b", 2, "3"), ("c", 3, "3"), ("d", 3, "2"), ("e", 2, "1"), ("f", 1, "2")];
+        expect![[r#"
+            warning: topic f: only one replica among 3 brokers, so a lost disk loses its records; run `partition move --topic=f --replication-factor 3`; new topics get default.replication.factor
+            warning: 2 topics: min.insync.replicas leaves no replica to spare, so acks=all is rejected while one broker is down; run `partition move --topic=a --topic=b --replication-factor 3`
+            warning: topic c: min.insync.replicas leaves no replica to spare, so acks=all is rejected while one broker is down; run `config set --topic=c min.insync.replicas=2`
+        "#]].assert_eq(&text(3, &topics));
+        assert_eq!(text(2, &topics[..2]), "");
     }
 }
