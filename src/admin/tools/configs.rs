@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use client::cluster::Cluster;
+use config::Scope;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use kafka_protocol::messages::{ListConfigResourcesRequest, MetadataRequest};
 use model::ErrorCode;
@@ -15,6 +16,7 @@ use sorting::{Collect as _, Order as _};
 
 use crate::apply::state::commands;
 use crate::changes::Changes;
+use crate::connect::command_line;
 use crate::consequences::Forecast;
 use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
@@ -190,14 +192,36 @@ async fn get(cluster: &mut Cluster, resources: &[Resource], keys: &[String], all
     for (resource, result) in resources.iter().zip(results) {
         let configs = if is_nothing_known { Some(result?) } else { tolerate(cluster, resource, result)? };
         let lacks = |key: &&&str| configs.as_ref().is_some_and(|all| !all.iter().any(|config| *config.name == ***key));
-        if let Some(unknown) = keys.iter().find(lacks) {
-            return Err(ToolError::Usage(format!("{resource} has no configuration {unknown}")));
+        if let Some(absent) = keys.iter().find(lacks) {
+            return Err(ToolError::Usage(why_absent(cluster, resource, absent)));
         }
         described.push(configs.unwrap_or_default());
     }
     let is_shown =
         |config: &DescribeConfigsResourceResult| all || !keys.is_empty() || config.config_source != DEFAULT_CONFIG;
     Ok(report(resources, described, is_shown))
+}
+
+/// Explains why a broker has not described a key. It describes the broker defaults, and some other keys, only if they
+/// are set.
+fn why_absent(cluster: &Cluster, resource: &Resource, key: &str) -> String {
+    let is_known = match resource.kind {
+        ResourceType::Topic => config::key(Scope::Topic, key).is_some(),
+        ResourceType::Broker => {
+            config::key(Scope::Broker, key).is_some() || config::own_keys().any(|it| it.name == key)
+        }
+        ResourceType::BrokerLogger => false,
+        ResourceType::ClientMetrics => config::key(Scope::ClientMetrics, key).is_some(),
+        ResourceType::Group => config::key(Scope::Group, key).is_some(),
+    };
+    if !is_known {
+        return format!("{resource} has no configuration {key}");
+    }
+    if *resource != Resource::broker_defaults() {
+        return format!("{key} is not set for {resource}");
+    }
+    let command = command_line(cluster, &format!("config get --broker ID {key}"));
+    format!("{key} is not set in the broker defaults; `{command}` shows the value that a broker uses")
 }
 
 /// Tolerates a broker that does not respond. A topic that does not exist remains an error.

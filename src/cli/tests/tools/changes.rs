@@ -114,10 +114,26 @@ async fn waiting_for_moves_removes_only_the_throttles_of_moves() {
     shell.ok("ottla config set --broker 1 leader.replication.throttled.rate=1MB");
     shell.ok(&format!("ottla topic create moved --config {list}=7:1,2147483647:2147483647,0:1"));
     shell.until("ottla config list", |it| it.contains("0:1"));
+    let health = "ottla cluster health --max-disk-usage 100";
+    let warned = shell.ok(health);
+    assert!(warned.contains("the throttle of an earlier move is still set on moved, and"), "{warned}");
     assert!(shell.ok("ottla partition move --wait").contains(&format!("-b {}`", shell.address())));
     shell.until("ottla config list", |it| !it.contains("0:1"));
     let left = shell.ok("ottla config list");
     assert!([" * ", " 7:1 ", " 1000000 "].iter().all(|value| left.contains(value)), "{left}");
+    assert!(!shell.ok(health).contains("throttle"));
+    shell.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_that_is_not_set_is_told_from_one_that_does_not_exist() {
+    let shell = Shell::start(&[]).await;
+    for key in ["min.insync.replicas", "ottla.group.stall.ms"] {
+        shell.fails(&format!("ottla config get --broker-defaults {key}"), "is not set in the broker defaults");
+        shell.ok(&format!("ottla config get --broker 1 {key}"));
+    }
+    shell.fails("ottla config get --broker 1 leader.replication.throttled.rate", "is not set for broker 1");
+    shell.fails("ottla config get --broker-defaults min.insync", "has no configuration min.insync");
     shell.running.stop().await.unwrap();
 }
 
