@@ -2,6 +2,7 @@
 
 mod advice;
 pub mod chart;
+mod direction;
 pub mod format;
 pub mod forms;
 pub mod frame;

@@ -3,6 +3,7 @@
 use maud::{DOCTYPE, Markup, html};
 use web::{Page, StatusCode};
 
+use super::direction::with_visible_controls;
 use super::{Tone, View, notice};
 use crate::Console;
 
@@ -159,5 +160,5 @@ pub fn document(status: StatusCode, title: &str, body: &Markup) -> Page {
             body { (body) }
         }
     };
-    Page::new(status, "text/html; charset=utf-8", document.into_string())
+    Page::new(status, "text/html; charset=utf-8", with_visible_controls(document.into_string()))
 }
