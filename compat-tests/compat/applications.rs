@@ -4,6 +4,7 @@ mod connect;
 mod copier;
 mod copies;
 pub(super) mod defaults;
+mod health;
 pub(super) mod output;
 mod program;
 mod trogdor;
@@ -25,7 +26,7 @@ pub fn entries() -> Vec<Entry> {
         Entry::shared("application Kafka Connect", connect::run).tier(Tier::All),
     ];
     for (name, program) in copies::APPLICATIONS {
-        let entry = Entry::shared_with(format!("application {name}"), *program, copies::run);
+        let entry = Entry::shared_with(format!("application {name}"), (*name, *program), copies::run);
         entries.push(entry.tier(Tier::All).needs(&[Need::Java, Need::Kcat, Need::Python]));
     }
     entries

@@ -9,6 +9,8 @@ import sys
 from quixstreams import Application
 
 address, source, sink = sys.argv[1:]
+# Health rightly warns about a client that rejoins its group ten times.
+failures_left = 6
 
 
 class AtRandom(Exception):
@@ -16,7 +18,9 @@ class AtRandom(Exception):
 
 
 def may_fail(value):
-    if random.random() < 0.002:
+    global failures_left
+    if failures_left and random.random() < 0.002:
+        failures_left -= 1
         raise AtRandom
     return value
 
