@@ -1119,8 +1119,8 @@ SECTIONS {
 .text._ZN9telemetry7traffic6Window3add17h*
 .text._ZN9telemetry9creations9Creations3add17h*
 .text._ZN9telemetry9creations9Creations7busiest17h*
-.text._ZN9telemetry9producers14TopicProducers6record17h*
-.text._ZN9telemetry9producers7Tracked2is17h*
+.text._ZN9telemetry13topic_clients12TopicClients6record17h*
+.text._ZN9telemetry13topic_clients7Tracked2is17h*
 .text.__floattidf
 .text.__popcountdi2
 .text._rjem_calloc

@@ -255,7 +255,7 @@ async function balance () {
   await waitOn('/balance', () => shows('Partitions to change'))
   await picture('balance')
   await click('Start balancing')
-  await waitOn('/balance', () => shows('The cluster is balanced'))
+  await waitOn('/balance', () => shows('No move would spread replicas, leaders or disk use better'))
   console.log('balanced the cluster')
 }
 

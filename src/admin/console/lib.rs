@@ -21,6 +21,7 @@ mod configs;
 mod controllers;
 mod failure;
 mod groups;
+mod hot_brokers;
 mod in_flight;
 mod layout;
 mod login;

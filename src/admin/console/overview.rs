@@ -6,6 +6,7 @@ use telemetry::activity::Activity;
 use tools::queries::{self, ListedBroker, PartitionState, Problem, Severity, Traffic, TrafficScope};
 
 use crate::failure::{Failure, or_missing};
+use crate::hot_brokers::HotBrokers;
 use crate::layout::table::Table;
 use crate::layout::{self, Tone, View, format, link};
 use crate::visit::Visit;
@@ -39,8 +40,10 @@ async fn of_cluster(visit: &mut Visit<'_>) -> Result<Markup, Failure> {
         ("On disk", format::known(size.filter(|_| is_known), format::bytes)),
     ]);
     let traffic = visit.traffic(TrafficScope::Totals).await;
+    let hot = HotBrokers::of(&traffic);
     let defaults = html! { a href=(link("/configs", &[("type", "broker")])) { "Defaults of all brokers" } };
-    let brokers = layout::card_with("Brokers", defaults, table(brokers, &traffic, visit.may(AclOperation::Alter)));
+    let brokers =
+        layout::card_with("Brokers", defaults, table(brokers, &traffic, &hot, visit.may(AclOperation::Alter)));
     let activity = visit.console.activity.lock();
     let busiest = busiest(&activity, topics.iter().map(|topic| topic.name.as_str()));
     Ok(html! {
@@ -49,6 +52,7 @@ async fn of_cluster(visit: &mut Visit<'_>) -> Result<Markup, Failure> {
             @if !health.warnings.is_empty() { (warnings(visit, &health.warnings)) }
             @for repairs in &health.repairs { p.quiet { (layout::advice(repairs)) } }
         }))
+        (hot.notice())
         (figures)
         (charts::of_cluster(&activity, busiest))
         (brokers)
@@ -180,7 +184,7 @@ fn busiest<'a>(activity: &Activity, topics: impl Iterator<Item = &'a str>) -> Ma
     layout::card("Busiest topics", list)
 }
 
-fn table(brokers: &[ListedBroker], traffic: &Traffic, may_drain: bool) -> Markup {
+fn table(brokers: &[ListedBroker], traffic: &Traffic, hot: &HotBrokers, may_drain: bool) -> Markup {
     let state = |broker: &ListedBroker| match (broker.is_fenced, broker.is_unreachable) {
         (true, _) => layout::badge(Tone::Bad, "fenced"),
         (false, true) => layout::badge(Tone::Warn, "silent"),
@@ -189,7 +193,7 @@ fn table(brokers: &[ListedBroker], traffic: &Traffic, may_drain: bool) -> Markup
     let configs = |id: i32| link("/configs", &[("type", "broker"), ("name", &id.to_string())]);
     let drain = |id: i32| link("/drain", &[("broker", &id.to_string())]);
     Table::<ListedBroker>::new("The brokers could not be listed.")
-        .text("Broker", |it| html! { a.name href=(configs(it.id)) { "Broker " (it.id) } })
+        .text("Broker", |it| html! { a.name href=(configs(it.id)) { "Broker " (it.id) } (hot.badge(it.id)) })
         .text("State", state)
         .text("Address", |it| html! { (it.address) })
         .wide()

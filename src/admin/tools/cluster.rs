@@ -20,7 +20,7 @@ use crate::report::Report;
 pub enum Command {
     /// Lists problems in the cluster and suggests a fix for each. Exits with code 1 if it finds a problem.
     Health(health::HealthArgs),
-    /// Shows the busiest brokers, partitions and producers, by their byte rates in the last three minutes.
+    /// Shows the busiest brokers, partitions, producers and consumers, by their byte rates in the last three minutes.
     Traffic(traffic::TrafficArgs),
     /// Evens out replicas, disk use and leaders between the brokers, for example after a broker was added.
     ///

@@ -6,17 +6,22 @@ use client::cluster::Cluster;
 use kafka_protocol::messages::DescribeClusterRequest;
 use serde::Serialize;
 use sorting::Collect as _;
-use wire::own_fields::{self, ProducerBytes, ReplicaRates, TrafficQuery, TrafficReport};
+use wire::own_fields::{self, ClientBytes, ReplicaRates, TrafficQuery, TrafficReport};
 
 use crate::error::ToolError;
 use crate::units::format_size;
 
 /// A rate must have been measured for this long before a plan may rely on it.
 pub const MATURE_MS: i64 = 60_000;
-const MAX_PRODUCERS: usize = 10;
+/// A broker is *hot* if its rate is above this percentage of the mean.
+pub const HOT: i64 = 125;
+/// No broker is hot below this many bytes per second.
+pub const QUIET: i64 = 16 << 10;
+/// The number of producers that are listed, and of consumers.
+const MAX_CLIENTS: usize = 10;
 const NOT_MEASURED: &str = "it runs Apache Kafka or an earlier release of Ottla";
 
-/// The partitions and producers to report.
+/// The partitions and clients to report.
 #[derive(Clone, Copy, Debug)]
 pub enum TrafficScope<'a> {
     /// Those of all topics.
@@ -38,6 +43,8 @@ pub struct Traffic {
     pub unknown: BTreeMap<i32, String>,
     /// The busiest first. Needs Describe on the cluster.
     pub producers: Vec<BusyProducer>,
+    /// The busiest first. Needs Describe on the cluster.
+    pub consumers: Vec<BusyConsumer>,
 }
 
 /// Bytes per second.
@@ -56,8 +63,9 @@ pub struct PartitionTraffic {
     pub leader: i32,
     /// The traffic that moves with the leadership.
     pub on_leader: Rates,
-    /// The bytes per second that consumers read from followers in their racks.
-    pub on_followers: i64,
+    /// The bytes per second that consumers read from the replica in their own rack (KIP-392), by broker. These reads
+    /// stay in that rack whoever leads, so those on the leader are not part of `on_leader`.
+    pub by_rack: BTreeMap<i32, i64>,
     /// The bytes per second that consumers read from each follower because they still take it for the leader.
     pub on_former_leaders: BTreeMap<i32, i64>,
     /// The bytes per second from producers in the last 15 seconds.
@@ -79,6 +87,22 @@ pub struct BusyProducer {
     /// The bytes per second that the client writes, summed over the brokers that have reported.
     pub bytes_in_per_second: i64,
     /// Up to three of the topics that the client writes most to.
+    pub topics: Vec<String>,
+}
+
+/// One of the clients that read the most.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct BusyConsumer {
+    /// The `client.id`.
+    pub client_id: String,
+    /// The address.
+    pub host: String,
+    /// The principal.
+    pub principal: String,
+    /// What it reads from all brokers that have reported.
+    pub bytes_out_per_second: i64,
+    /// Up to three topics that it reads much from.
     pub topics: Vec<String>,
 }
 
@@ -112,8 +136,14 @@ impl PartitionTraffic {
 
     /// Returns the sums over all replicas.
     pub fn rates(&self) -> Rates {
-        let from_followers = self.on_followers + self.on_former_leaders.values().sum::<i64>();
-        Rates { bytes_out: self.on_leader.bytes_out + from_followers, ..self.on_leader }
+        let other_reads: i64 = self.by_rack.values().chain(self.on_former_leaders.values()).sum();
+        Rates { bytes_out: self.on_leader.bytes_out + other_reads, ..self.on_leader }
+    }
+
+    /// Returns all that the current leader serves, including the reads in its own rack.
+    pub fn served_by_leader(&self) -> Rates {
+        let in_rack = self.by_rack.get(&self.leader).copied().unwrap_or_default();
+        Rates { bytes_out: self.on_leader.bytes_out + in_rack, ..self.on_leader }
     }
 
     /// Combines the reports of a partition's replicas, each with its broker; `None` if no leader is among them.
@@ -121,15 +151,30 @@ impl PartitionTraffic {
         // While the leadership moves, two brokers may claim it. The new leader has measured for less time.
         let (leader, led) = replicas.iter().filter(|(_, it)| it.is_leader).min_by_key(|(_, it)| it.measured_ms)?;
         let followers = replicas.iter().filter(|(_, it)| !it.is_leader);
+        let mut by_rack = followers.clone().map(|(id, it)| (*id, it.bytes_out_by_rack)).collect_map();
+        by_rack.insert(*leader, led.bytes_out_by_rack);
+        by_rack.retain(|_, rate| *rate > 0);
         Some(Self {
             leader: *leader,
-            on_leader: Rates { bytes_in: led.bytes_in, bytes_out: led.bytes_out },
-            on_followers: followers.clone().map(|(_, it)| it.bytes_out_by_rack).sum(),
+            on_leader: Rates { bytes_in: led.bytes_in, bytes_out: led.bytes_out - led.bytes_out_by_rack },
+            by_rack,
             on_former_leaders: followers.map(|(id, it)| (*id, it.bytes_out - it.bytes_out_by_rack)).collect_map(),
             recent_bytes_in: led.recent_bytes_in,
             measured_ms: replicas.iter().map(|(_, it)| it.measured_ms).min()?,
         })
     }
+}
+
+/// Returns true if a broker with this rate is hot.
+pub fn is_hot(rate: i64, mean: i64) -> bool {
+    rate >= QUIET && rate * 100 > mean * HOT
+}
+
+/// Takes the rates of all brokers. Returns the hot brokers, each with its rate as a multiple of the mean.
+pub fn hot_brokers(rates: &BTreeMap<i32, i64>) -> BTreeMap<i32, f64> {
+    let mean = rates.values().sum::<i64>() / rates.len().max(1) as i64;
+    let hot = rates.iter().filter(|(_, rate)| is_hot(**rate, mean));
+    hot.map(|(id, rate)| (*id, *rate as f64 / mean as f64)).collect_map()
 }
 
 /// Formats a rate, such as `1.5 MiB/s`.
@@ -170,11 +215,13 @@ fn combine(reports: Vec<(i32, TrafficReport)>) -> Traffic {
     let mut traffic = Traffic::default();
     let mut replicas = BTreeMap::<_, Vec<_>>::new();
     let mut producers = Vec::new();
+    let mut consumers = Vec::new();
     for (id, report) in reports {
         if report.has_totals {
             traffic.brokers.insert(id, Rates { bytes_in: report.bytes_in, bytes_out: report.bytes_out });
         }
         producers.extend(report.producers);
+        consumers.extend(report.consumers);
         for topic in report.topics {
             for replica in topic.replicas {
                 replicas.entry((topic.name.clone(), replica.partition)).or_default().push((id, replica));
@@ -186,10 +233,15 @@ fn combine(reports: Vec<(i32, TrafficReport)>) -> Traffic {
             traffic.partitions.insert(key, partition);
         }
     }
-    for producer in ProducerBytes::busiest(producers, MAX_PRODUCERS) {
+    for producer in ClientBytes::busiest(producers, MAX_CLIENTS) {
         let bytes_in_per_second = producer.per_second();
-        let ProducerBytes { client_id, host, principal, topics, .. } = producer;
+        let ClientBytes { client_id, host, principal, topics, .. } = producer;
         traffic.producers.push(BusyProducer { client_id, host, principal, bytes_in_per_second, topics });
+    }
+    for consumer in ClientBytes::busiest(consumers, MAX_CLIENTS) {
+        let bytes_out_per_second = consumer.per_second();
+        let ClientBytes { client_id, host, principal, topics, .. } = consumer;
+        traffic.consumers.push(BusyConsumer { client_id, host, principal, bytes_out_per_second, topics });
     }
     traffic
 }
@@ -220,25 +272,26 @@ mod tests {
     }
 
     #[test]
-    fn only_consumers_with_a_rack_are_expected_to_stay_on_a_follower() {
+    fn only_consumers_without_a_rack_are_expected_to_follow_the_leader() {
         let report = |is_leader, bytes_out, bytes_out_by_rack| {
             let replica = ReplicaRates { is_leader, bytes_out, bytes_out_by_rack, ..Default::default() };
             let topic = TopicRates { name: "orders".into(), replicas: vec![replica], ..Default::default() };
             TrafficReport { has_totals: true, bytes_out, topics: vec![topic], ..Default::default() }
         };
-        let traffic = combine(vec![(1, report(false, 21, 1)), (2, report(true, 300, 300))]).settled();
+        let traffic = combine(vec![(1, report(false, 21, 1)), (2, report(true, 300, 200))]).settled();
         assert_eq!([traffic.brokers[&1].bytes_out, traffic.brokers[&2].bytes_out], [1, 320]);
         let partition = traffic.partitions.values().next().unwrap();
-        assert_eq!([partition.on_leader.bytes_out, partition.rates().bytes_out], [320, 321]);
+        assert_eq!([partition.on_leader.bytes_out, partition.rates().bytes_out], [120, 321]);
+        assert_eq!(partition.by_rack, [(1, 1), (2, 200)].into());
     }
 
     #[test]
     fn a_producer_does_not_count_twice_after_its_leader_has_moved() {
         let report = |bytes, measured_ms| {
             let other =
-                |bytes: i64| ProducerBytes { client_id: bytes.to_string(), bytes, measured_ms, ..Default::default() };
+                |bytes: i64| ClientBytes { client_id: bytes.to_string(), bytes, measured_ms, ..Default::default() };
             let mut producers = Vec::from_iter((1..20).map(other));
-            producers.push(ProducerBytes { client_id: "shop".into(), ..other(bytes) });
+            producers.push(ClientBytes { client_id: "shop".into(), ..other(bytes) });
             TrafficReport { producers, ..Default::default() }
         };
         let producers = combine(vec![(1, report(150_000, 180_000)), (2, report(30_000, 30_000))]).producers;

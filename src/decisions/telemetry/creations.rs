@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use model::{Timestamp, cut};
 use parking_lot::Mutex;
 
-use crate::ProducerClient;
+use crate::ClientIdentity;
 
 /// The length of the window.
 pub const WINDOW_MINUTES: usize = 10;
@@ -61,7 +61,7 @@ pub struct Creator {
 
 impl Creations {
     /// Adds to the count of a client, and returns its count in the window.
-    pub fn add(&self, client: ProducerClient<'_>, count: u64, now: Timestamp) -> u64 {
+    pub fn add(&self, client: ClientIdentity<'_>, count: u64, now: Timestamp) -> u64 {
         let minute = minute_of(now);
         let client_id = cut(client.client_id, MAX_TEXT);
         let mut principal =
@@ -175,7 +175,7 @@ mod tests {
 
     fn add(creations: &Creations, user: &str, client_id: &str, minute: i64) -> u64 {
         let principal = &KafkaPrincipal { principal_type: "User".to_owned(), name: user.to_owned() };
-        let client = ProducerClient { client_id, address: [10, 0, 0, 1].into(), principal };
+        let client = ClientIdentity { client_id, address: [10, 0, 0, 1].into(), principal };
         creations.add(client, 1, Timestamp(minute * 60_000))
     }
 

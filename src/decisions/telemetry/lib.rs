@@ -17,11 +17,11 @@ pub mod creations;
 mod histogram;
 pub mod metrics;
 mod page;
-mod producers;
 mod remote;
 mod requests;
 #[cfg(test)]
 mod tests;
+mod topic_clients;
 mod topics;
 mod traffic;
 
@@ -30,8 +30,8 @@ pub use counter::Counter;
 pub use histogram::{Histogram, QUANTILES, Summary};
 pub use metrics::{Kind, Metric, Naming};
 pub use page::{Family, Page};
-pub use producers::{Produced, ProducerClient, TopicProducer, TopicProducers};
 pub use remote::RemoteMetrics;
 pub use requests::{RequestMetrics, RequestTimes};
+pub use topic_clients::{Amount, ClientIdentity, TopicClient, TopicClients};
 pub use topics::{BrokerTopicMetrics, TopicMetrics};
 pub use traffic::{Counted, MeasuredTraffic, ReplicaTraffic};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::{Counter, RemoteMetrics, TopicProducers};
+use crate::{Counter, RemoteMetrics, TopicClients};
 
 /// The traffic of one topic on this broker.
 #[derive(Debug, Default)]
@@ -27,7 +27,9 @@ pub struct TopicMetrics {
     /// Bytes of batches that were too large.
     pub bytes_rejected: Counter,
     /// The clients that write to the topic.
-    pub producers: TopicProducers,
+    pub producers: TopicClients,
+    /// The clients that read from the topic. Only their bytes are counted, not their records.
+    pub consumers: TopicClients,
     /// The traffic with remote storage.
     pub remote: RemoteMetrics,
 }

@@ -14,7 +14,7 @@ use host::task::Worker;
 use host::troubles::{Held, Trouble};
 use model::{ErrorCode, ProducerId};
 use replicas::{Partition, ReplicaManager};
-use telemetry::ProducerClient;
+use telemetry::ClientIdentity;
 use telemetry::creations::{Creations, Creator, WINDOW_MINUTES};
 use wire::Context;
 use wire::own_fields::{BusiestClients, BusyClient};
@@ -80,7 +80,7 @@ impl Storms {
     pub fn count(&self, kind: Created, context: &Context, count: usize) -> u64 {
         let session = context.session();
         let client =
-            ProducerClient { client_id: context.client_id(), address: session.peer, principal: &session.principal };
+            ClientIdentity { client_id: context.client_id(), address: session.peer, principal: &session.principal };
         self.counts(kind).add(client, count as u64, uptime())
     }
 

@@ -34,6 +34,8 @@ pub fn check(config: &NodeConfig) -> Result<(), StartError> {
 pub struct ClientRack {
     rack: String,
     listener: Arc<str>,
+    /// True if this broker is in that rack too.
+    pub is_local: bool,
 }
 
 /// Selects replicas for consumers in one rack. It considers only the brokers that the consumer can reach.
@@ -46,7 +48,11 @@ impl ClientRack {
     /// Returns `None` if the consumer must read from the leader. `rack` is the consumer's `client.rack`.
     pub fn new(config: &NodeConfig, rack: &str, listener: &Arc<str>) -> Option<Arc<Self>> {
         let by_rack = config.replication.selector_class.as_deref() == Some(BY_RACK);
-        (by_rack && !rack.is_empty()).then(|| Arc::new(Self { rack: rack.to_owned(), listener: listener.clone() }))
+        if !by_rack || rack.is_empty() {
+            return None;
+        }
+        let is_local = config.server.rack.as_deref() == Some(rack);
+        Some(Arc::new(Self { rack: rack.to_owned(), listener: listener.clone(), is_local }))
     }
 
     /// Creates the selector for a consumer. A broker is a candidate if it is unfenced and has an endpoint for the

@@ -13,6 +13,7 @@ use tools::queries::{self, PartitionState, Report, ToolError};
 
 use super::{Command, outcome};
 use crate::failure::{Failure, or_missing};
+use crate::hot_brokers::HotBrokers;
 use crate::layout::table::Table;
 use crate::layout::{self, Tone, View, format, forms};
 use crate::replication;
@@ -110,11 +111,14 @@ fn moves(plan: &Report) -> usize {
 
 fn preview(visit: &Visit<'_>, command: &Command, plan: &Report) -> Markup {
     let (moves, elections) = (moves(plan), plan.json()["elections"].as_u64().unwrap_or_default() as usize);
-    let brokers = layout::card("Brokers", brokers(plan.json()["brokers"].as_array().map_or(&[], Vec::as_slice)));
-    let brokers = html! { (outcome::warnings(plan)) (brokers) };
+    let planned = plan.json()["brokers"].as_array().map_or(&[][..], Vec::as_slice);
+    let included = planned.iter().filter(|broker| broker["is_excluded"] != true);
+    let hot = HotBrokers::among(included.filter_map(|broker| Some((id(broker), traffic(broker)?))));
+    let brokers = html! { (hot.notice()) (outcome::warnings(plan)) (layout::card("Brokers", brokers(planned, &hot))) };
     if moves + elections == 0 {
         let text = html! {
-            h2 { "The cluster is balanced" } p { "No move would spread replicas, leaders or disk use better." }
+            h2 { @if hot.is_empty() { "The cluster is balanced" } @else { "Only the traffic is out of balance" } }
+            p { "No move would spread replicas, leaders or disk use better." }
         };
         let tone = if plan.warnings().is_empty() { Tone::Good } else { Tone::Plain };
         return html! { (layout::notice(tone, text)) (brokers) };
@@ -140,8 +144,17 @@ fn preview(visit: &Visit<'_>, command: &Command, plan: &Report) -> Markup {
     }
 }
 
+fn id(broker: &Value) -> i32 {
+    broker["id"].as_i64().unwrap_or_default() as i32
+}
+
+/// Returns the bytes per second that a broker of the plan has today, if they are known.
+fn traffic(broker: &Value) -> Option<i64> {
+    broker["before"]["bytes_per_second"].as_i64()
+}
+
 /// Renders the load of each broker, before and after.
-fn brokers(brokers: &[Value]) -> Markup {
+fn brokers(brokers: &[Value], hot: &HotBrokers) -> Markup {
     let load = |field: &'static str, text: fn(i64) -> String| {
         let sides =
             move |broker: &Value| ["before", "after"].map(|side| broker[side][field].as_i64().unwrap_or_default());
@@ -164,12 +177,16 @@ fn brokers(brokers: &[Value]) -> Markup {
             span.name { (broker["id"]) }
             @if let Some(rack) = broker["rack"].as_str() { " " span.tag { (rack) } }
             @if broker["is_excluded"] == true { " " span.tag { "cordoned" } }
+            (hot.badge(id(broker)))
         }
     };
-    Table::<Value>::new("")
+    let mut table = Table::<Value>::new("")
         .text("Broker", name)
         .text("Replicas", load("replicas", format::number))
         .text("Leaders", load("leaders", format::number))
-        .text("Size", load("bytes", format::bytes))
-        .all(brokers)
+        .text("Size", load("bytes", format::bytes));
+    if brokers.iter().all(|broker| traffic(broker).is_some()) {
+        table = table.text("In + out", load("bytes_per_second", format::bytes_per_second)).wide();
+    }
+    table.all(brokers)
 }

@@ -36,5 +36,13 @@ async fn users_see_the_traffic_of_what_they_may_describe() {
     let hidden = traffic(&mut alice, TrafficScope::Topic("payroll")).await.unwrap();
     assert!(hidden.partitions.is_empty() && hidden.producers.is_empty(), "{hidden:?}");
     shows_rates("/").await;
+
+    assert!(seen.consumers.is_empty(), "{seen:?}");
+    for topic in ["orders", "payroll"] {
+        as_user(&console, "root", request("/records", &[("topic", topic)], None)).await;
+    }
+    let seen = traffic(&mut alice, TrafficScope::All).await.unwrap();
+    assert!(seen.consumers[0].principal == "User:root" && seen.consumers[0].topics == ["orders"], "{seen:?}");
+    assert!(traffic(&mut alice, TrafficScope::Topic("payroll")).await.unwrap().consumers.is_empty());
     running.stop().await.unwrap();
 }

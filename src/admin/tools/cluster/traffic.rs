@@ -1,4 +1,4 @@
-//! `ottla cluster traffic`: the busiest brokers, partitions and producers.
+//! `ottla cluster traffic`: the busiest brokers, partitions, producers and consumers.
 
 use std::cmp::Reverse;
 
@@ -9,12 +9,12 @@ use sorting::Order as _;
 use crate::error::ToolError;
 use crate::partition::state;
 use crate::report::{Report, Table};
-use crate::traffic::{self, BusyProducer, Rates, Traffic, TrafficScope, format_rate};
+use crate::traffic::{self, BusyConsumer, BusyProducer, Rates, Traffic, TrafficScope, format_rate};
 
 /// The options of `ottla cluster traffic`.
 #[derive(Debug, clap::Args)]
 pub struct TrafficArgs {
-    /// Lists only the partitions and producers of this topic. The brokers' rates still cover all topics.
+    /// Lists only the partitions and clients of this topic. The brokers' rates still cover all topics.
     #[arg(long, value_name = "TOPIC")]
     topic: Option<String>,
     /// The number of partitions to list.
@@ -32,6 +32,8 @@ pub struct ClusterTraffic {
     partitions: Vec<BusyPartition>,
     /// The busiest producers, at most ten. They are reported only to a user with Describe on the cluster.
     producers: Vec<BusyProducer>,
+    /// At most ten. They need Describe on the cluster.
+    consumers: Vec<BusyConsumer>,
 }
 
 /// The traffic between a broker and its clients.
@@ -72,7 +74,7 @@ pub async fn run(cluster: &mut Cluster, args: &TrafficArgs) -> Result<Report, To
         cluster.missing().add_entries(format!("the traffic of broker {id}"), reason);
     }
     if traffic.brokers.is_empty() && traffic.unknown.is_empty() {
-        cluster.missing().add_detail("the brokers and producers", &"they need Describe on the cluster");
+        cluster.missing().add_detail("the brokers and clients", &"they need Describe on the cluster");
     }
     let mut sections = Vec::new();
     let brokers = brokers(&traffic);
@@ -84,7 +86,11 @@ pub async fn run(cluster: &mut Cluster, args: &TrafficArgs) -> Result<Report, To
     if !traffic.producers.is_empty() {
         sections.push(producer_table(&traffic.producers).to_string());
     }
-    Ok(Report::new(sections.join("\n"), &ClusterTraffic { brokers, partitions, producers: traffic.producers }))
+    if !traffic.consumers.is_empty() {
+        sections.push(consumer_table(&traffic.consumers).to_string());
+    }
+    let Traffic { producers, consumers, .. } = traffic;
+    Ok(Report::new(sections.join("\n"), &ClusterTraffic { brokers, partitions, producers, consumers }))
 }
 
 fn brokers(traffic: &Traffic) -> Vec<BusyBroker> {
@@ -145,6 +151,15 @@ fn producer_table(producers: &[BusyProducer]) -> Table {
     let mut table = Table::new(["PRODUCER", "HOST", "PRINCIPAL", "IN", "TOPICS"]);
     for it in producers {
         let rate = format_rate(it.bytes_in_per_second);
+        table.row([it.client_id.clone(), it.host.clone(), it.principal.clone(), rate, it.topics.join(",")]);
+    }
+    table
+}
+
+fn consumer_table(consumers: &[BusyConsumer]) -> Table {
+    let mut table = Table::new(["CONSUMER", "HOST", "PRINCIPAL", "OUT", "TOPICS"]);
+    for it in consumers {
+        let rate = format_rate(it.bytes_out_per_second);
         table.row([it.client_id.clone(), it.host.clone(), it.principal.clone(), rate, it.topics.join(",")]);
     }
     table

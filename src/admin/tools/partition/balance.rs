@@ -5,6 +5,7 @@
 
 mod by_traffic;
 mod leaders;
+mod loads;
 mod planner;
 mod rates;
 mod replicas;
@@ -56,6 +57,8 @@ struct BalancePlan {
     brokers: Vec<BalancedBroker>,
     /// The partitions that get other replicas, or another preferred leader.
     moves: Vec<Move>,
+    /// The planned replicas, the leader first, of each partition in `moves` or `elections`.
+    placements: BTreeMap<Key, Vec<i32>>,
     /// The number of bytes that the new replicas have to copy.
     bytes_to_copy: i64,
     /// The partitions that need an election, because their current leader is not the planned preferred leader. The
@@ -124,7 +127,7 @@ pub struct Balanced {
 }
 
 pub async fn run(cluster: &mut Cluster, args: &BalanceArgs) -> Result<Report, ToolError> {
-    let BalancePlan { brokers, moves, bytes_to_copy, elections, early_elections, too_young, too_hot, warnings } =
+    let BalancePlan { brokers, moves, bytes_to_copy, elections, early_elections, too_young, too_hot, warnings, .. } =
         read_plan(cluster, args).await?;
     let early_elections = if args.traffic { early_elections } else { BTreeMap::new() };
     let extras = Extras { warnings, early_elections, ..Extras::default() };
@@ -225,7 +228,7 @@ async fn read_plan(cluster: &mut Cluster, args: &BalanceArgs) -> Result<BalanceP
     let traffic = traffic.settled();
     let mut plan = BalancePlan::new(&racks, &excluded);
     let targets = if args.traffic {
-        plan.too_young = Some(states.iter().filter(|it| rates::mature_rate(&traffic, it).is_none()).count());
+        plan.too_young = Some(states.iter().filter(|it| rates::mature_load(&traffic, it).is_none()).count());
         rates::targets(&states, &sizes, &traffic, &rooms, &racks)
     } else {
         let mut partitions = Vec::new();
@@ -291,6 +294,9 @@ impl BalancePlan {
             if copies == 0 {
                 self.early_elections.insert((state.topic.clone(), state.partition), leader);
             }
+        }
+        if to != state.replicas || leader != state.leader {
+            self.placements.insert((state.topic.clone(), state.partition), to.clone());
         }
         if to != state.replicas {
             self.moves.push(Move::new(state, to));

@@ -4,11 +4,12 @@ use model::Timestamp;
 use model::acl::{AclOperation, ResourceType};
 use replicas::ReplicaManager;
 use requests::Authorization;
-use wire::own_fields::{ProducerBytes, ReplicaRates, TopicRates, TrafficQuery, TrafficReport};
+use wire::own_fields::{ClientBytes, ReplicaRates, TopicRates, TrafficQuery, TrafficReport};
 
-/// The maximum number of producers in a broker's traffic report. It is far more than a tool shows, because the tool
-/// adds up the reports of all brokers first. A producer that ranks low on each broker may still rank high in total.
-const MAX_PRODUCERS: usize = 100;
+/// The maximum number of producers in a broker's traffic report, and of consumers. It is far more than a tool shows,
+/// because the tool adds up the reports of all brokers first. A client that ranks low on each broker may still rank high
+/// in total.
+const MAX_CLIENTS: usize = 100;
 
 /// Answers a query, as far as the client's rights allow.
 pub fn report(replicas: &ReplicaManager, query: &TrafficQuery, rights: &Authorization) -> TrafficReport {
@@ -16,6 +17,7 @@ pub fn report(replicas: &ReplicaManager, query: &TrafficQuery, rights: &Authoriz
     let has_totals = rights.cluster_or_resource(AclOperation::Describe);
     let mut report = TrafficReport { has_totals, ..TrafficReport::default() };
     let mut writes = Vec::new();
+    let mut reads = Vec::new();
     for partitions in replicas.partitions.all().chunk_by(|a, b| a.topic_id == b.topic_id) {
         let mut topic = TopicRates { name: partitions[0].id.topic.to_string(), ..TopicRates::default() };
         let is_wanted = query.has_all_topics || query.topic == topic.name;
@@ -40,35 +42,37 @@ pub fn report(replicas: &ReplicaManager, query: &TrafficQuery, rights: &Authoriz
                 });
             }
         }
-        // A query for all topics counts every topic in the producers' totals, even topics that the client may not
-        // describe. But if a query names a topic that the client may not describe, report no producers for it. They
+        // A query for all topics counts every topic in the clients' totals, even topics that the client may not
+        // describe. But if a query names a topic that the client may not describe, report no clients for it. They
         // would reveal that the topic exists.
         if has_totals && (query.has_all_topics || is_listed) {
             let name = is_listed.then_some(topic.name.as_str());
-            let producers = partitions[0].metrics.producers.list(now);
-            writes.extend(producers.into_iter().filter_map(|producer| written_by(producer, name, now)));
+            let metrics = &partitions[0].metrics;
+            writes.extend(metrics.producers.list(now).into_iter().filter_map(|client| bytes_of(client, name, now)));
+            reads.extend(metrics.consumers.list(now).into_iter().filter_map(|client| bytes_of(client, name, now)));
         }
         if !topic.replicas.is_empty() {
             report.topics.push(topic);
         }
     }
-    report.producers = ProducerBytes::busiest(writes, MAX_PRODUCERS);
+    report.producers = ClientBytes::busiest(writes, MAX_CLIENTS);
+    report.consumers = ClientBytes::busiest(reads, MAX_CLIENTS);
     report
 }
 
-/// Returns what a client has written to one topic in the last minutes, if anything.
-fn written_by(producer: telemetry::TopicProducer, topic: Option<&str>, now: Timestamp) -> Option<ProducerBytes> {
-    let counted = producer.traffic(now);
+/// Returns what a client has written to one topic, or has read from it, in the last minutes, if anything.
+fn bytes_of(client: telemetry::TopicClient, topic: Option<&str>, now: Timestamp) -> Option<ClientBytes> {
+    let counted = client.traffic(now);
     if counted.bytes == 0 {
         return None;
     }
-    Some(ProducerBytes {
-        principal: producer.principal.to_string(),
-        client_id: producer.client_id,
-        host: wire::java_address(producer.address),
+    Some(ClientBytes {
+        principal: client.principal.to_string(),
+        client_id: client.client_id,
+        host: wire::java_address(client.address),
         bytes: counted.bytes,
         measured_ms: counted.measured_ms,
         topics: Vec::from_iter(topic.map(str::to_owned)),
-        ..ProducerBytes::default()
+        ..ClientBytes::default()
     })
 }

@@ -8,7 +8,7 @@ use controller_server::LIVENESS_CLIENT_ID;
 use net::{Caller, Callers, Frame, PeerInfo};
 use requests::Connection;
 use requests::client_ids::{broker_named_in, client_id};
-use telemetry::{ProducerClient, RequestMetrics};
+use telemetry::{ClientIdentity, RequestMetrics};
 use wire::{RemovedVersion, Rewritten};
 
 use crate::apis::{APIS, dispatch};
@@ -34,7 +34,7 @@ impl Drop for Served {
     fn drop(&mut self) {
         let Some(storms) = &self.uncounted else { return };
         let session = self.connection.session();
-        let client = ProducerClient { client_id: "", address: session.peer, principal: &session.principal };
+        let client = ClientIdentity { client_id: "", address: session.peer, principal: &session.principal };
         storms.counts(Created::Connections).add(client, 1, host::clock::uptime());
     }
 }

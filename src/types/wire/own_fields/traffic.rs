@@ -12,7 +12,7 @@ use crate::schema;
 schema! {
     /// Asks a broker for its traffic.
     message TrafficQuery versions 0-0, flexible 0+ {
-        /// True to report the partitions and producers of all topics.
+        /// True to report the partitions and clients of all topics.
         has_all_topics: bool, 0+;
         /// Otherwise the topic to report; empty for none.
         topic: String, 0+;
@@ -20,7 +20,7 @@ schema! {
 
     /// The response to a [`TrafficQuery`].
     message TrafficReport versions 0-0, flexible 0+ {
-        /// False if the client may not describe the cluster. The totals and the producers are then left out.
+        /// False if the client may not describe the cluster. The totals and the clients are then left out.
         has_totals: bool, 0+;
         /// The rate of all writes to the broker.
         bytes_in: i64, 0+;
@@ -29,7 +29,9 @@ schema! {
         /// The topics that the client has asked for, and may describe.
         topics: Vec<TopicRates>, 0+;
         /// The busiest producers.
-        producers: Vec<ProducerBytes>, 0+;
+        producers: Vec<ClientBytes>, 0+;
+        /// The busiest consumers. Ottla 0.5 does not report them.
+        consumers: Vec<ClientBytes>, 0+, tag 0;
     }
 
     /// The traffic of a topic.
@@ -50,7 +52,8 @@ schema! {
         bytes_in: i64, 0+;
         /// The rate of reads.
         bytes_out: i64, 0+;
-        /// The part of `bytes_out` that goes to consumers which choose a replica by their rack.
+        /// The part of `bytes_out` that goes to consumers which choose a replica by their rack, and are in this
+        /// broker's rack. Ottla 0.5 also counts such consumers of other racks.
         bytes_out_by_rack: i64, 0+;
         /// The time over which the rates above are averaged.
         measured_ms: i64, 0+;
@@ -58,8 +61,8 @@ schema! {
         recent_bytes_in: i64, 0+;
     }
 
-    /// What a client has written. Strings are truncated to a few hundred bytes.
-    struct ProducerBytes {
+    /// What a client has written or read. Strings are truncated to a few hundred bytes.
+    struct ClientBytes {
         /// The principal.
         principal: String, 0+;
         /// The `client.id`.
@@ -77,7 +80,7 @@ schema! {
     }
 }
 
-impl ProducerBytes {
+impl ClientBytes {
     const MAX_TOPICS: usize = 3;
 
     /// Returns the rate.
@@ -85,7 +88,7 @@ impl ProducerBytes {
         self.bytes.saturating_mul(1_000) / self.measured_ms.max(1)
     }
 
-    /// Adds up what each client has written to several topics or brokers, and returns the `count` busiest clients.
+    /// Adds up what each client has exchanged with several topics or brokers, and returns the `count` busiest clients.
     pub fn busiest(mut parts: Vec<Self>, count: usize) -> Vec<Self> {
         parts.order_by_key(|part| Reverse(part.bytes));
         let mut sums = BTreeMap::<_, Self>::new();

@@ -4,6 +4,9 @@
 //! existing replicas, so a partition is copied at most once. After each step, every broker involved has a lower rate
 //! than the busiest of them had before the step. So the search ends, and the busiest broker never gets busier.
 //!
+//! Reads by rack do not follow the leader (see `loads.rs`). A broker gets rid of them only if the new leader is another
+//! broker of its rack.
+//!
 //! Running the command twice should not move partitions back and forth. So the search gets the brokers close to the
 //! mean rate, but a plan is accepted only if it gains at least [`MIN_GAIN`]. If rates then fluctuate by a tenth, the
 //! ratio between two brokers changes by at most 1.1 / 0.9, which is less than that gain. A second run therefore finds
@@ -17,13 +20,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sorting::Order as _;
 
+use super::loads::Load;
 use super::planner::keeps_racks;
 use crate::partition::plan::Brokers;
+use crate::traffic::{HOT, QUIET};
 
-/// A broker is *hot* if its rate is above this percentage of the mean.
-const HOT: i64 = 125;
-/// No broker is hot below this many bytes per second.
-const QUIET: i64 = 16 << 10;
 /// How much a plan must relieve an overloaded broker to be accepted, as the old rate in percent of the new rate. For
 /// example, a rate of 130 MB/s must fall below 100 MB/s.
 const MIN_GAIN: i64 = 130;
@@ -47,8 +48,8 @@ pub struct Partition {
     pub replicas: Vec<i32>,
     /// The size of one replica.
     pub bytes: i64,
-    /// The bytes per second that its leader exchanges with clients.
-    pub rate: i64,
+    /// Its traffic with clients.
+    pub load: Load,
 }
 
 /// A broker that takes part.
@@ -59,11 +60,6 @@ pub struct Broker {
     /// The bytes that may still be copied to this broker. If this is negative, the broker gets no new replica, not even
     /// an empty one.
     pub room: i64,
-}
-
-/// Returns true if a broker with this rate is hot.
-pub fn is_hot(rate: i64, mean: i64) -> bool {
-    rate >= QUIET && rate * 100 > mean * HOT
 }
 
 /// Returns the new replicas of each partition, the leader first, or `None` if no plan gains enough. The partitions'
@@ -98,6 +94,11 @@ pub fn plan(partitions: &[Partition], brokers: &BTreeMap<i32, Broker>, racks: &B
     Some(plan_of_leaders)
 }
 
+/// Returns true if these changes of the brokers' rates lower the rate of `broker`.
+fn lowers(changes: &BTreeMap<i32, i64>, broker: i32) -> bool {
+    changes.get(&broker).is_some_and(|change| *change < 0)
+}
+
 /// Which brokers may become the leader of a partition.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Means {
@@ -114,19 +115,21 @@ struct Search<'a> {
     mean: i64,
     /// The planned leader of each partition.
     leaders: Vec<i32>,
-    /// The rate and index of the partitions that each broker leads, the busiest first.
-    led: BTreeMap<i32, BTreeSet<(Reverse<i64>, usize)>>,
+    /// The rate and index of the partitions whose clients each broker serves, the busiest first.
+    served: BTreeMap<i32, BTreeSet<(Reverse<i64>, usize)>>,
 }
 
 impl<'a> Search<'a> {
     fn new(partitions: &'a [Partition], brokers: &BTreeMap<i32, Broker>, racks: &'a Brokers) -> Self {
         let mean = brokers.values().map(|it| it.rate).sum::<i64>() / brokers.len().max(1) as i64;
         let leaders = Vec::from_iter(partitions.iter().map(|it| it.replicas[0]));
-        let mut led = BTreeMap::<i32, BTreeSet<_>>::new();
+        let mut served = BTreeMap::<i32, BTreeSet<_>>::new();
         for (index, partition) in partitions.iter().enumerate() {
-            led.entry(leaders[index]).or_default().insert((Reverse(partition.rate), index));
+            for (id, rate) in partition.load.by_broker(leaders[index]) {
+                served.entry(id).or_default().insert((Reverse(rate), index));
+            }
         }
-        Self { partitions, racks, brokers: brokers.clone(), mean, leaders, led }
+        Self { partitions, racks, brokers: brokers.clone(), mean, leaders, served }
     }
 
     /// Lets each broker give away its excess traffic, the busiest broker first. Returns true if anything has moved.
@@ -135,8 +138,8 @@ impl<'a> Search<'a> {
         order.order_by_key(|id| Reverse(self.rate(*id)));
         let mut has_moved = false;
         for from in order {
-            let Some((Reverse(busiest), _)) = self.led.get(&from).and_then(BTreeSet::first) else { continue };
-            // The goal is never below the rate of the broker's busiest partition, because some broker has to lead that.
+            let Some((Reverse(busiest), _)) = self.served.get(&from).and_then(BTreeSet::first) else { continue };
+            // The goal is never below the rate of the broker's busiest partition, because some broker must serve that.
             let goal = match means {
                 Means::Leaders => self.mean.max(*busiest) * 102 / 100,
                 Means::Copies => (self.mean * 115).max(busiest * 105) / 100,
@@ -149,22 +152,25 @@ impl<'a> Search<'a> {
     }
 
     /// Moves leaderships from the broker `from` to other brokers, until its traffic rate is down to `goal`. No move
-    /// raises another broker's rate above `ceiling`. Returns the partitions whose leader has changed.
-    fn shed(&mut self, from: i32, goal: i64, ceiling: i64, means: Means) -> Vec<usize> {
+    /// raises another broker's rate above `ceiling`. Returns the partitions whose leader has changed, each with
+    /// its previous leader.
+    fn shed(&mut self, from: i32, goal: i64, ceiling: i64, means: Means) -> Vec<(usize, i32)> {
         let mut moved = Vec::new();
-        for index in self.offers(from, means) {
+        for (index, rate) in self.offers(from, means) {
             if self.rate(from) <= goal {
                 break;
             }
-            let rate = self.partitions[index].rate;
             // Require a margin: a step after which two brokers have merely swapped their rates is not worth a change of
             // leader.
             let margin = (rate / 10).max(self.mean / 100).max(1);
-            let limit = ceiling.min(self.rate(from) - margin) - rate;
-            let taker = self.takers(index, limit, means).next();
+            let ceiling = ceiling.min(self.rate(from) - margin);
+            let limit = ceiling - self.partitions[index].load.on_leader;
+            let taker = self.takers(index, limit, means).find(|to| {
+                let changes = self.changes(index, *to);
+                lowers(&changes, from) && self.raises_none_above(&changes, ceiling)
+            });
             if let Some(to) = taker {
-                self.assign(index, to);
-                moved.push(index);
+                moved.push((index, self.assign(index, to)));
             }
         }
         moved
@@ -176,33 +182,39 @@ impl<'a> Search<'a> {
         let large = self.rate(from) / 10;
         let ceiling = self.rate(from) * 97 / 100;
         let mut offers = self.offers(from, means);
-        offers.retain(|index| (large..=ceiling).contains(&self.partitions[*index].rate));
-        for index in offers {
+        offers.retain(|(_, rate)| (large..=ceiling).contains(rate));
+        for (index, _) in offers {
             for to in Vec::from_iter(self.takers(index, self.rate(from), means).take(TAKERS)) {
-                self.assign(index, to);
+                let mut changes = self.changes(index, to);
+                // The taker may exceed the ceiling until it has made room.
+                changes.remove(&to);
+                if !lowers(&changes, from) || !self.raises_none_above(&changes, ceiling) {
+                    continue;
+                }
+                let old_leader = self.assign(index, to);
                 let displaced = self.shed(to, ceiling, ceiling, means);
                 if self.rate(to) <= ceiling {
                     return true;
                 }
-                for other in displaced {
-                    self.assign(other, to);
+                for (other, leader) in displaced {
+                    self.assign(other, leader);
                 }
-                self.assign(index, from);
+                self.assign(index, old_leader);
             }
         }
         false
     }
 
-    /// Returns the partitions that the broker `from` may give away, the best candidate first. Nearly idle partitions
-    /// are left out; together they have at most a twentieth of the broker's rate.
+    /// Returns the partitions that the broker `from` may give away, each with its rate on that broker, the best candidate
+    /// first. Nearly idle partitions are left out; together they have at most a twentieth of the broker's rate.
     ///
     /// The measured rates of small partitions are noisy, so similar rates count as equal. Otherwise a broker would give
     /// away the partitions whose rates were measured too high, keep those that were measured too low, and stay
     /// overloaded.
-    fn offers(&self, from: i32, means: Means) -> Vec<usize> {
-        let led = &self.led[&from];
-        let idle = self.rate(from) / 20 / led.len().max(1) as i64;
-        let busy = led.iter().take_while(|(Reverse(rate), _)| *rate > idle);
+    fn offers(&self, from: i32, means: Means) -> Vec<(usize, i64)> {
+        let Some(served) = self.served.get(&from) else { return Vec::new() };
+        let idle = self.rate(from) / 20 / served.len().max(1) as i64;
+        let busy = served.iter().take_while(|(Reverse(rate), _)| *rate > idle);
         let mut offers = Vec::new();
         let mut rough_rate = i64::MAX;
         for (Reverse(rate), index) in busy {
@@ -214,10 +226,10 @@ impl<'a> Search<'a> {
                 Means::Leaders => 0,
                 Means::Copies => self.partitions[*index].bytes / rough_rate / 3600,
             };
-            offers.push((hours_of_traffic_to_copy, Reverse(rough_rate), *index));
+            offers.push((hours_of_traffic_to_copy, Reverse(rough_rate), *index, *rate));
         }
         offers.order();
-        offers.into_iter().map(|(_, _, index)| index).collect()
+        offers.into_iter().map(|(_, _, index, rate)| (index, rate)).collect()
     }
 
     /// Returns the other brokers that may lead a partition and whose rate is at most `limit`, the quietest first.
@@ -250,19 +262,54 @@ impl<'a> Search<'a> {
             .find(|id| self.brokers.contains_key(id) && keeps_racks(self.racks, replicas, *id, leader))
     }
 
-    fn assign(&mut self, index: usize, to: i32) {
+    /// Returns the replicas of a partition with this leader, the leader first.
+    fn replicas_with(&self, partition: &Partition, leader: i32) -> Vec<i32> {
+        let replaced = self.replaced(partition, leader);
+        let mut replicas = vec![leader];
+        replicas.extend(partition.replicas.iter().filter(|id| Some(**id) != replaced));
+        replicas
+    }
+
+    /// Returns the rate that each broker gets from a partition with this leader.
+    fn rates_with(&self, index: usize, leader: i32) -> BTreeMap<i32, i64> {
+        let partition = &self.partitions[index];
+        let replicas = self.replicas_with(partition, leader);
+        partition.load.moved(partition.replicas[0], &replicas, self.racks).by_broker(leader)
+    }
+
+    /// Returns how the brokers' rates would change if `to` became the leader of a partition.
+    fn changes(&self, index: usize, to: i32) -> BTreeMap<i32, i64> {
+        let mut changes = self.rates_with(index, to);
+        for (id, rate) in self.rates_with(index, self.leaders[index]) {
+            *changes.entry(id).or_default() -= rate;
+        }
+        changes
+    }
+
+    fn raises_none_above(&self, changes: &BTreeMap<i32, i64>, ceiling: i64) -> bool {
+        let mut raised = changes.iter().filter(|(_, change)| **change > 0);
+        raised.all(|(id, change)| self.brokers.get(id).is_none_or(|broker| broker.rate + change <= ceiling))
+    }
+
+    /// Makes `to` the leader of a partition, and returns the leader that was planned before.
+    fn assign(&mut self, index: usize, to: i32) -> i32 {
         let partition = &self.partitions[index];
         let from = std::mem::replace(&mut self.leaders[index], to);
-        self.led.entry(from).or_default().remove(&(Reverse(partition.rate), index));
-        self.led.entry(to).or_default().insert((Reverse(partition.rate), index));
+        for (id, rate) in self.rates_with(index, from) {
+            self.served.entry(id).or_default().remove(&(Reverse(rate), index));
+            self.brokers.entry(id).and_modify(|broker| broker.rate -= rate);
+        }
+        for (id, rate) in self.rates_with(index, to) {
+            self.served.entry(id).or_default().insert((Reverse(rate), index));
+            self.brokers.entry(id).and_modify(|broker| broker.rate += rate);
+        }
+        // A replica that leaves a broker frees no room there, because it is deleted only when its move ends.
         for (id, sign) in [(from, -1), (to, 1)] {
-            let Some(broker) = self.brokers.get_mut(&id) else { continue };
-            broker.rate += sign * partition.rate;
-            // A replica that leaves a broker frees no room there, because it is deleted only when its move ends.
             if !partition.replicas.contains(&id) {
-                broker.room -= sign * partition.bytes;
+                self.brokers.entry(id).and_modify(|broker| broker.room -= sign * partition.bytes);
             }
         }
+        from
     }
 
     fn rate(&self, broker: i32) -> i64 {
@@ -276,13 +323,7 @@ impl<'a> Search<'a> {
     }
 
     fn replicas(&self) -> Vec<Vec<i32>> {
-        let mut planned = Vec::new();
-        for (partition, leader) in self.partitions.iter().zip(&self.leaders) {
-            let replaced = self.replaced(partition, *leader);
-            let mut replicas = vec![*leader];
-            replicas.extend(partition.replicas.iter().filter(|id| Some(**id) != replaced));
-            planned.push(replicas);
-        }
-        planned
+        let planned = self.partitions.iter().zip(&self.leaders);
+        planned.map(|(partition, leader)| self.replicas_with(partition, *leader)).collect()
     }
 }

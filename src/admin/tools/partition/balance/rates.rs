@@ -8,13 +8,15 @@ use kafka_protocol::messages::DescribeLogDirsResponse;
 use model::ErrorCode;
 use sorting::Collect as _;
 
-use super::by_traffic::{self, Broker, Partition, is_hot};
+use super::by_traffic::{self, Broker, Partition};
+use super::loads::Load;
 use super::{BalancePlan, BrokerLoad};
 use crate::error::ToolError;
+use crate::partition::outcome::Key;
 use crate::partition::plan::Brokers;
 use crate::partition::state::PartitionState;
 use crate::report::first_few;
-use crate::traffic::{self, Traffic, TrafficScope, format_rate};
+use crate::traffic::{self, Traffic, TrafficScope, format_rate, is_hot};
 
 /// No copy may fill a disk beyond this percentage.
 const MAX_DISK_USAGE: i64 = 80;
@@ -26,13 +28,16 @@ const SETTLING_MS: i64 = 5_000;
 /// for long enough.
 const MAX_YOUNG_SHARE: i64 = 20;
 
+/// A partition with its planned leader, and the load that it will have.
+type Planned<'a> = (&'a Key, i32, Load);
+
 /// Reads the traffic for a plan.
 ///
 /// # Errors
 /// The traffic of one of `brokers` is unknown.
 pub async fn read(cluster: &mut Cluster, brokers: &Brokers) -> Result<Traffic, ToolError> {
     let mut traffic = traffic::read(cluster, TrafficScope::All).await?;
-    let could_move = traffic.partitions.values().any(|it| it.is_mature() && it.on_leader.total() > 0);
+    let could_move = traffic.partitions.values().any(|it| it.is_mature() && it.rates().total() > 0);
     if could_move && traffic.partitions.values().any(|it| it.measured_ms < SETTLING_MS) {
         host::task::sleep(Duration::from_millis(SETTLING_MS as u64)).await;
         traffic = traffic::read(cluster, TrafficScope::All).await?;
@@ -55,13 +60,13 @@ pub fn room(dirs: &DescribeLogDirsResponse) -> i64 {
     working.map(|dir| dir.usable_bytes - dir.total_bytes / 100 * (100 - MAX_DISK_USAGE)).min().unwrap_or(-1)
 }
 
-/// Returns the rate of a partition on its current leader, unless it has not been measured there for long enough.
-pub fn mature_rate(traffic: &Traffic, state: &PartitionState) -> Option<i64> {
+/// Returns the load of a partition, unless it has not been measured under its current leader for long enough.
+pub fn mature_load(traffic: &Traffic, state: &PartitionState) -> Option<Load> {
     let measured = traffic.partitions.get(&(state.topic.clone(), state.partition))?;
     if Some(measured.leader) != state.leader || !measured.is_mature() {
         return None;
     }
-    Some(measured.on_leader.total())
+    Some(Load::of(measured))
 }
 
 /// Returns the brokers whose rate cannot be trusted yet, because too much of it comes from partitions that have been
@@ -70,7 +75,9 @@ pub fn mature_rate(traffic: &Traffic, state: &PartitionState) -> Option<i64> {
 fn young_brokers(traffic: &Traffic) -> BTreeSet<i32> {
     let mut young_rates = BTreeMap::<i32, i64>::new();
     for partition in traffic.partitions.values().filter(|it| !it.is_mature()) {
-        *young_rates.entry(partition.leader).or_default() += partition.on_leader.total();
+        for (id, rate) in Load::of(partition).by_broker(partition.leader) {
+            *young_rates.entry(id).or_default() += rate;
+        }
     }
     young_rates
         .retain(|id, young| traffic.brokers.get(id).is_some_and(|all| *young * 100 > all.total() * MAX_YOUNG_SHARE));
@@ -90,14 +97,14 @@ pub fn targets(
     let mut indexes = Vec::new();
     let mut movable = Vec::new();
     for (index, state) in states.iter().enumerate() {
-        let Some(rate) = mature_rate(traffic, state) else { continue };
+        let Some(load) = mature_load(traffic, state) else { continue };
         let Some(leader) = state.leader else { continue };
-        if rate > 0 && rooms.contains_key(&leader) && !young.contains(&leader) && state.lagging().is_empty() {
+        if load.total() > 0 && rooms.contains_key(&leader) && !young.contains(&leader) && state.lagging().is_empty() {
             // A leader that stays must also become the preferred one, or the controller would undo the plan.
             let mut replicas = vec![leader];
             replicas.extend(state.replicas.iter().filter(|id| **id != leader));
             indexes.push(index);
-            movable.push(Partition { replicas, bytes: sizes[index], rate });
+            movable.push(Partition { replicas, bytes: sizes[index], load });
         }
     }
     let rate = |id: &i32| traffic.brokers.get(id).map_or(0, |it| it.total());
@@ -118,11 +125,15 @@ impl BalancePlan {
         if self.brokers.iter().any(|it| !traffic.brokers.contains_key(&it.id)) {
             return;
         }
+        let loads = self.loads_after(traffic);
         let mut after: BTreeMap<i32, i64> = traffic.brokers.iter().map(|(id, it)| (*id, it.total())).collect_map();
-        for (key, leader) in &self.elections {
-            let Some(measured) = traffic.partitions.get(key) else { continue };
-            *after.entry(measured.leader).or_default() -= measured.on_leader.total();
-            *after.entry(*leader).or_default() += measured.on_leader.total();
+        for (measured, (_, leader, load)) in traffic.partitions.values().zip(&loads) {
+            for (id, rate) in Load::of(measured).by_broker(measured.leader) {
+                *after.entry(id).or_default() -= rate;
+            }
+            for (id, rate) in load.by_broker(*leader) {
+                *after.entry(id).or_default() += rate;
+            }
         }
         for broker in &mut self.brokers {
             broker.before.bytes_per_second = Some(traffic.brokers[&broker.id].total());
@@ -131,7 +142,21 @@ impl BalancePlan {
         if is_by_traffic {
             self.warn_of_replays(traffic);
         }
-        self.warn_of_hot_brokers(traffic, is_by_traffic, preview);
+        self.warn_of_hot_brokers(traffic, &loads, is_by_traffic, preview);
+    }
+
+    /// Returns each partition of `traffic` as it will be after the plan.
+    fn loads_after<'a>(&self, traffic: &'a Traffic) -> Vec<Planned<'a>> {
+        let racks: Brokers = self.brokers.iter().map(|it| (it.id, it.rack.clone())).collect_map();
+        let mut loads = Vec::new();
+        for (key, measured) in &traffic.partitions {
+            let load = Load::of(measured);
+            match self.placements.get(key) {
+                Some(replicas) => loads.push((key, replicas[0], load.moved(measured.leader, replicas, &racks))),
+                None => loads.push((key, measured.leader, load)),
+            }
+        }
+        loads
     }
 
     /// Warns of brokers that are overloaded only because of reads that far exceed the writes. Such a load ends soon if
@@ -144,8 +169,9 @@ impl BalancePlan {
         let mut replayed = BTreeMap::<i32, Vec<String>>::new();
         for ((topic, partition), measured) in &traffic.partitions {
             let Some(rate) = lasting.get_mut(&measured.leader) else { continue };
-            if measured.on_leader.bytes_out > measured.on_leader.bytes_in * USUAL_READERS {
-                *rate -= measured.on_leader.bytes_out;
+            let served = measured.served_by_leader();
+            if served.bytes_out > served.bytes_in * USUAL_READERS {
+                *rate -= served.bytes_out;
                 replayed.entry(measured.leader).or_default().push(format!("{topic}-{partition}"));
             }
         }
@@ -161,12 +187,14 @@ impl BalancePlan {
         }
     }
 
-    fn warn_of_hot_brokers(&mut self, traffic: &Traffic, is_by_traffic: bool, preview: &str) {
+    fn warn_of_hot_brokers(&mut self, traffic: &Traffic, loads: &[Planned<'_>], is_by_traffic: bool, preview: &str) {
         let rate = |load: &BrokerLoad| load.bytes_per_second.unwrap_or_default();
         let brokers = Vec::from_iter(self.brokers.iter().filter(|it| !it.is_excluded));
         let mean = brokers.iter().map(|it| rate(&it.after)).sum::<i64>() / brokers.len().max(1) as i64;
         let share =
             |rate: i64| format!("{}, {:.2} times the brokers' mean", format_rate(rate), rate as f64 / mean as f64);
+        let all_in_racks: i64 = loads.iter().flat_map(|(_, _, load)| load.by_rack.values()).sum();
+        let mean_in_rack = all_in_racks / brokers.len().max(1) as i64;
         let young = young_brokers(traffic);
         for broker in brokers.into_iter().filter(|it| is_hot(rate(&it.after), mean)) {
             let id = broker.id;
@@ -185,21 +213,31 @@ impl BalancePlan {
                 continue;
             }
             let named = self.too_hot.len();
-            for (key, measured) in &traffic.partitions {
-                let rate = measured.on_leader.total();
-                if is_hot(rate, mean)
-                    && measured.is_mature()
-                    && *self.elections.get(key).unwrap_or(&measured.leader) == id
-                {
+            let mut in_rack = 0;
+            for (key, leader, load) in loads {
+                let read_by_rack = load.by_rack.get(&id).copied().unwrap_or_default();
+                in_rack += read_by_rack;
+                // A plan can separate these two parts of a partition's traffic, but it can divide neither.
+                let indivisible = read_by_rack.max(if *leader == id { load.on_leader } else { 0 });
+                if is_hot(indivisible, mean) && traffic.partitions[*key].is_mature() {
                     let name = format!("{}-{}", key.0, key.1);
                     self.warnings.push(format!(
                         "{name} is too hot for any plan: it alone has {}; spread its records over more partitions",
-                        share(rate)
+                        share(indivisible)
                     ));
                     self.too_hot.push(name);
                 }
             }
-            if self.too_hot.len() == named {
+            // Racks are the cause if the broker's reads by rack exceed the average by enough to make it hot.
+            if is_hot(mean + in_rack - mean_in_rack, mean) {
+                let rack = broker.rack.as_deref().unwrap_or_default();
+                self.warnings.push(format!(
+                    "broker {id} stays at {hot}: consumers in its rack {rack} read {} from it, and such reads stay in \
+                     that rack whoever leads; run consumers in the other racks too, or spread the replicas over more \
+                     brokers in rack {rack}",
+                    format_rate(in_rack)
+                ));
+            } else if self.too_hot.len() == named {
                 self.warnings.push(format!(
                     "broker {id} stays at {hot}: its partitions cannot move, or would gain too little; see \
                      \"By traffic\" in docs/reference/cluster.md"
@@ -296,6 +334,20 @@ mod tests {
         plan.add(&states[1], 0, Some(vec![1, 2]));
         plan.weigh(&traffic, false, "preview");
         assert!(plan.warnings.concat().contains("broker 1 has 4.0 MiB/s, and will have 6.0 MiB/s"), "{plan:?}");
+    }
+
+    #[test]
+    fn reads_by_rack_are_predicted_to_stay_and_are_named_as_the_cause() {
+        let (states, mut traffic) = measured(&[(1, 1); 4]);
+        traffic.partitions.values_mut().for_each(|it| it.by_rack = [(1, 3 << 20)].into());
+        traffic.brokers.entry(1).or_default().bytes_out = 12 << 20;
+        let racks = [(1, Some("a".to_owned())), (2, Some("b".to_owned()))].into();
+        let mut plan = BalancePlan::new(&racks, &Default::default());
+        states.iter().for_each(|state| plan.add(state, 0, Some(vec![2, 1])));
+        plan.weigh(&traffic, true, "preview");
+        let after = Vec::from_iter(plan.brokers.iter().map(|it| it.after.bytes_per_second));
+        assert_eq!(after, [Some(12 << 20), Some(4 << 20)]);
+        assert!(plan.warnings.concat().contains("consumers in its rack a read 12.0 MiB/s from it"), "{plan:?}");
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //! with slices of the log files (KIP-227, KIP-516).
 
 mod resting;
+mod traffic;
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
@@ -310,9 +311,11 @@ impl Node {
                 last_topic = Some(&key.topic);
             }
             if let Some(topic) = topics.last_mut() {
-                self.count_sent(topic.id, &partition, params, to_follower);
                 topic.partitions.push(partition);
             }
+        }
+        for topic in &topics {
+            self.count_sent(context, topic, params);
         }
         // Send the leaders' endpoints only to consumers: followers find them in the metadata.
         let endpoints = if to_follower { Vec::new() } else { self.endpoints_of(&leaders, context) };
@@ -362,26 +365,6 @@ impl Node {
                     Batches::Memory(bytes) => Chunk::Bytes(bytes),
                 };
                 fetch::Partition { records: Some(records), aborted: params.committed_only.then_some(aborted), ..empty }
-            }
-        }
-    }
-
-    /// Adds the size of a partition's records to the metrics of sent bytes (`BytesOutPerSec`,
-    /// `ReplicationBytesOutPerSec`).
-    fn count_sent(
-        &self,
-        topic: TopicId,
-        partition: &fetch::Partition<FileSlice>,
-        params: &FetchParams,
-        to_follower: bool,
-    ) {
-        let Some(bytes) = partition.records.as_ref().map(|records| records.size() as u64) else { return };
-        if to_follower {
-            self.replicas.metrics.topics.replication_bytes_out.add(bytes);
-        } else if let Some(hosted) = self.replicas.partitions.get(topic, partition.index) {
-            hosted.count_consumed(bytes);
-            if params.client_rack.is_some() {
-                hosted.traffic.note_out_by_rack(bytes, host::clock::uptime());
             }
         }
     }

@@ -90,7 +90,7 @@ impl Handle<DescribeProducersRequest> for Node {
 /// Returns the clients that write to a topic. Ottla reports them in a tagged field that Kafka does not have.
 fn producers(metrics: &TopicMetrics) -> TopicProducers {
     let (uptime, wall) = (host::clock::uptime(), host::clock::now());
-    let producer = |producer: telemetry::TopicProducer| {
+    let producer = |producer: telemetry::TopicClient| {
         let (produced, interval_ms) = producer.recent(uptime);
         TopicProducer {
             client_host: wire::java_address(producer.address),

@@ -1,6 +1,7 @@
 use seed::Dice;
 
 use super::*;
+use crate::traffic::is_hot;
 
 const MIB: i64 = 1 << 20;
 
@@ -12,6 +13,10 @@ struct Cluster {
     rooms: BTreeMap<i32, i64>,
 }
 
+fn on_leader(rate: i64) -> Load {
+    Load { on_leader: rate, ..Load::default() }
+}
+
 impl Cluster {
     fn new(brokers: i32, racks: i32) -> Self {
         let racks = (0..brokers).map(|id| (id, id.checked_rem(racks).map(|rack| rack.to_string()))).collect();
@@ -20,7 +25,7 @@ impl Cluster {
 
     /// Adds partitions with these rates in MiB/s.
     fn with(mut self, replicas: &[i32], rates: &[i64]) -> Self {
-        let partition = |rate: &i64| Partition { replicas: replicas.to_vec(), bytes: MIB, rate: rate * MIB };
+        let partition = |rate: &i64| Partition { replicas: replicas.to_vec(), bytes: MIB, load: on_leader(rate * MIB) };
         self.partitions.extend(rates.iter().map(partition));
         self
     }
@@ -38,7 +43,7 @@ impl Cluster {
                 replicas.push(left.remove(dice.index(among)));
             }
             let rate = (dice.below(1 << 20) << dice.below(skew)) as i64;
-            cluster.partitions.push(Partition { replicas, bytes: dice.below(1 << 34) as i64, rate });
+            cluster.partitions.push(Partition { replicas, bytes: dice.below(1 << 34) as i64, load: on_leader(rate) });
         }
         cluster
     }
@@ -50,7 +55,7 @@ impl Cluster {
     }
 
     fn rate(&self, id: i32) -> i64 {
-        self.partitions.iter().filter(|it| it.replicas[0] == id).map(|it| it.rate).sum()
+        self.partitions.iter().filter_map(|it| it.load.by_broker(it.replicas[0]).remove(&id)).sum()
     }
 
     fn peak(&self) -> i64 {
@@ -58,13 +63,14 @@ impl Cluster {
     }
 
     fn mean(&self) -> i64 {
-        self.partitions.iter().map(|it| it.rate).sum::<i64>() / self.rooms.len() as i64
+        self.partitions.iter().map(|it| it.load.total()).sum::<i64>() / self.rooms.len() as i64
     }
 
     fn balanced(&self) -> Option<Self> {
         let brokers = self.rooms.iter().map(|(id, room)| (*id, Broker { rate: self.rate(*id), room: *room })).collect();
         let mut after = self.clone();
         for (partition, replicas) in after.partitions.iter_mut().zip(plan(&self.partitions, &brokers, &self.racks)?) {
+            partition.load = partition.load.moved(partition.replicas[0], &replicas, &self.racks);
             partition.replicas = replicas;
         }
         Some(after)
@@ -119,7 +125,7 @@ fn a_partition_that_is_too_hot_stays_and_other_brokers_are_still_cooled() {
 fn a_cluster_that_is_nearly_idle_is_left_alone() {
     let mut cluster = Cluster::new(3, 0).with(&[0, 1, 2], &[0; 9]);
     assert_eq!(cluster.outcome(), None);
-    cluster.partitions.iter_mut().for_each(|it| it.rate = 1000);
+    cluster.partitions.iter_mut().for_each(|it| it.load.on_leader = 1000);
     assert_eq!(cluster.outcome(), None);
 }
 
@@ -133,6 +139,12 @@ fn random_clusters_never_end_worse_than_they_began() {
         let excluded = dice.below(12) as i32;
         before.rooms.remove(&excluded);
         before.partitions.retain(|it| it.replicas[0] != excluded);
+        if dice.below(2) == 0 {
+            for partition in &mut before.partitions {
+                let server = partition.replicas[dice.index(partition.replicas.len())];
+                partition.load.by_rack.insert(server, partition.load.on_leader * dice.below(4) as i64);
+            }
+        }
         let Some(after) = before.balanced() else { continue };
         plans += 1;
         assert!(after.peak() <= before.peak(), "seed {seed}");
@@ -157,7 +169,7 @@ fn a_second_run_moves_nothing_even_if_the_rates_wobble_by_a_tenth() {
         assert!(after.balanced().is_none(), "seed {seed}");
         let mut wobbled = after;
         for partition in &mut wobbled.partitions {
-            partition.rate = partition.rate * [90, 110][dice.index(2)] / 100;
+            partition.load.on_leader = partition.load.on_leader * [90, 110][dice.index(2)] / 100;
         }
         assert!(wobbled.balanced().is_none(), "seed {seed}");
     }
@@ -170,10 +182,10 @@ fn noise_in_the_rates_of_many_equal_partitions_leaves_no_broker_hot() {
         let dice = &mut Dice::new(seed);
         let mut measured = Cluster::new(4, 0).with(&[0, 1, 2], &[0; 80]);
         for _ in 0..3400 {
-            measured.partitions[dice.index(80)].rate += MIB;
+            measured.partitions[dice.index(80)].load.on_leader += MIB;
         }
         let mut after = measured.balanced().unwrap();
-        after.partitions.iter_mut().for_each(|it| it.rate = MIB);
+        after.partitions.iter_mut().for_each(|it| it.load.on_leader = MIB);
         assert!(!is_hot(after.peak(), after.mean()), "seed {seed}: a broker leads {}", after.peak() / MIB);
     }
 }
@@ -183,4 +195,16 @@ fn a_large_cluster_ends_without_a_hot_broker() {
     let before = Cluster::random(&mut Dice::seeded(), 30, seed::short_or_long(10_000, 100_000));
     let after = before.balanced().unwrap();
     assert!(before.peak() > 2 * before.mean() && !is_hot(after.peak(), after.mean()));
+}
+
+#[test]
+fn reads_by_rack_are_spread_only_within_their_rack() {
+    let outcome = |brokers| {
+        let mut cluster = Cluster::new(brokers, 3).with(&[0, 1, 2], &[1; 12]);
+        cluster.partitions.iter_mut().for_each(|it| it.load.by_rack = [(0, 5 * MIB)].into());
+        cluster.outcome()
+    };
+    assert_eq!(outcome(3), None);
+    let (peak, copied) = outcome(6).unwrap();
+    assert!((30..=36).contains(&peak) && copied >= 5, "{peak}, {copied}");
 }

@@ -4,21 +4,21 @@ use std::sync::Arc;
 
 use replicas::Partition;
 use storage::log::LogAppendInfo;
-use telemetry::{Produced, ProducerClient, TopicMetrics};
+use telemetry::{Amount, ClientIdentity, TopicMetrics};
 use wire::Context;
 
 /// The record and byte counts of one request for one topic. They are summed over the partitions, so that the topic's
 /// producer list is locked only once per request.
 #[derive(Default)]
 pub struct RequestTraffic {
-    produced: Produced,
+    produced: Amount,
     metrics: Option<Arc<TopicMetrics>>,
 }
 
 impl RequestTraffic {
     /// Counts the records and bytes that were appended to one partition.
     pub fn add(&mut self, partition: &Partition, appended: &LogAppendInfo, bytes: usize) {
-        self.produced.add(Produced { records: appended.record_count(), bytes: bytes as u64 });
+        self.produced.add(Amount { records: appended.record_count(), bytes: bytes as u64 });
         self.metrics.get_or_insert_with(|| partition.metrics.clone());
     }
 
@@ -27,7 +27,7 @@ impl RequestTraffic {
         let Some(metrics) = self.metrics else { return };
         let session = context.session();
         let client =
-            ProducerClient { client_id: context.client_id(), address: session.peer, principal: &session.principal };
+            ClientIdentity { client_id: context.client_id(), address: session.peer, principal: &session.principal };
         metrics.producers.record(client, self.produced, host::clock::uptime());
     }
 }
