@@ -30,6 +30,7 @@ mod record_filter;
 mod removal;
 mod rewrite;
 mod segment_reader;
+mod selection;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -57,6 +58,7 @@ use record_filter::{LastRecord, RecordFilter};
 pub use removal::RecordRemoval;
 use rewrite::{Kept, filter_batch};
 use segment_reader::SegmentReader;
+use selection::Selection;
 pub(super) use state::CompactionState;
 use transactions::Transactions;
 
@@ -400,6 +402,7 @@ impl Cleaning {
                 map.set_latest(batch.last_offset());
             }
         }
+        map.flush();
         if is_full {
             left.clear();
             self.is_map_full = true;
@@ -511,6 +514,8 @@ impl Cleaning {
             is_partial: self.is_partial,
         };
         let bytes = reading.next(&mut self.buffer, self.cleaner_config.buffer_bytes)?;
+        let mut selection = Selection::new(&record_filter);
+        let mut selected = Vec::new();
         for batch in Batches::new(bytes) {
             let batch = checked(batch)?;
             // Range-check the offsets: the checksum does not cover the base offset.
@@ -533,7 +538,12 @@ impl Cleaning {
             }
             group.bounds.start = batch.next_offset();
             let retention = record_filter.retention(&batch, &mut self.transactions)?;
-            let filtered = filter_batch(&batch, retention, &record_filter)?;
+            let records = selection.add(&batch, retention)?;
+            selected.push((batch, retention, records));
+        }
+        let fates = selection.finish();
+        for (batch, retention, records) in selected {
+            let filtered = filter_batch(&batch, retention, &fates[records], &record_filter)?;
             self.stats.kept_for_others += u64::from(record_filter.is_kept_for_others(&batch));
             if let Some(trial) = &mut group.trial {
                 trial.count(&batch, &filtered.kept);

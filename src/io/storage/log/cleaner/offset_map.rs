@@ -1,14 +1,20 @@
 //! The last offset of each key, in a table of fixed size (`SkimpyOffsetMap`).
-
-use std::hash::Hasher;
+//!
+//! The table is far larger than the processor's caches, so nearly every probe has to wait for memory. Keys are therefore
+//! stored and looked up in groups: a processor can wait for the slots of many keys at the same time.
 
 use model::Offset;
-use siphasher::sip128::{Hasher128, SipHasher24};
+use siphasher::sip128::SipHasher24;
 
+/// The number of keys whose slots are searched together.
+pub(super) const GROUP: usize = 128;
 /// Size of an entry in bytes: 16 for the hash, 8 for the offset.
 const ENTRY: u64 = 24;
 /// Number of probes with double hashing, before linear probing starts.
 const JUMPS: u64 = 16;
+
+/// The two halves of a key's 128-bit hash.
+pub(super) type KeyHash = [u64; 2];
 
 /// A hash table without deletions, which stores hashes instead of keys. The hash is keyed with a secret, so that
 /// clients cannot choose keys that collide.
@@ -21,6 +27,9 @@ pub(super) struct OffsetMap {
     /// The maximum number of keys.
     max_entries: u64,
     latest: Offset,
+    /// The keys that were put, but are not in `slots` yet, and their offsets.
+    queued_hashes: Vec<KeyHash>,
+    queued_offsets: Vec<Offset>,
 }
 
 impl OffsetMap {
@@ -33,26 +42,62 @@ impl OffsetMap {
         let max_entries = ((slots as f64 * load_factor) as u64).clamp(1, slots);
         let slots = if keys < max_entries { ((keys as f64 / load_factor) as u64 + 1).min(slots) } else { slots };
         let slots = vec![[0; 3]; usize::try_from(slots).unwrap_or(usize::MAX)];
-        Self { secret, slots, entries: 0, max_entries, latest: Offset::NONE }
+        Self {
+            secret,
+            slots,
+            entries: 0,
+            max_entries,
+            latest: Offset::NONE,
+            queued_hashes: Vec::new(),
+            queued_offsets: Vec::new(),
+        }
     }
 
-    /// Stores the offset of `key`. If the table is full, changes nothing and returns false.
+    /// Stores the offset of `key`. If the table is full, changes nothing and returns false. Call [`Self::flush`] before
+    /// the table is read.
     pub(super) fn put(&mut self, key: &[u8], offset: Offset) -> bool {
+        // A key is queued only if it is sure to fit, even if all queued keys are new. So the table refuses exactly the
+        // key that it would refuse without a queue.
+        let queued = self.queued_hashes.len();
+        if queued == GROUP || self.entries + queued as u64 >= self.max_entries {
+            self.flush();
+        }
         if self.entries >= self.max_entries {
             return false;
         }
-        let hash = self.hash(key);
-        let Some(slot) = self.find(hash).and_then(|at| self.slots.get_mut(at)) else { return false };
-        self.entries += u64::from(slot[2] == 0);
-        *slot = [hash[0], hash[1], offset.0.cast_unsigned() + 1];
+        self.queued_hashes.push(self.hash(key));
+        self.queued_offsets.push(offset);
         self.latest = offset;
         true
     }
 
-    /// Returns the last offset of `key`, if the key is in the table.
-    pub(super) fn get(&self, key: &[u8]) -> Option<Offset> {
-        let slot = self.slots.get(self.find(self.hash(key))?)?;
-        slot[2].checked_sub(1).map(|offset| Offset(offset.cast_signed()))
+    /// Moves the queued keys into their slots, in the order in which they were put.
+    pub(super) fn flush(&mut self) {
+        let attempts = self.search(&self.queued_hashes);
+        for ((hash, offset), mut attempt) in self.queued_hashes.iter().zip(&self.queued_offsets).zip(attempts) {
+            // An earlier key of this group may have taken the empty slot that the search has found. The loop ends,
+            // because `put` has made sure that a slot is left.
+            while !ends_search(self.slot(*hash, attempt), *hash) {
+                attempt += 1;
+            }
+            let at = self.position(*hash, attempt);
+            self.entries += u64::from(self.slots[at][2] == 0);
+            self.slots[at] = [hash[0], hash[1], offset.0.cast_unsigned() + 1];
+        }
+        self.queued_hashes.clear();
+        self.queued_offsets.clear();
+    }
+
+    /// Returns the last offset of each key, if the key is in the table. There may be at most [`GROUP`] keys.
+    pub(super) fn get_all(&self, hashes: &[KeyHash]) -> impl Iterator<Item = Option<Offset>> {
+        assert!(self.queued_hashes.is_empty(), "the offset map should be flushed before it is read");
+        hashes.iter().zip(self.search(hashes)).map(|(hash, attempt)| {
+            let slot = self.slot(*hash, attempt);
+            if slot[2] == 0 || slot[..2] != *hash {
+                return None;
+            }
+            Some(Offset((slot[2] - 1).cast_signed()))
+        })
     }
 
     /// The offset up to which all keys are in the table; initially -1.
@@ -70,27 +115,62 @@ impl OffsetMap {
         self.entries as f64 / self.slots.len().max(1) as f64
     }
 
-    fn hash(&self, key: &[u8]) -> [u64; 2] {
-        let mut hasher = SipHasher24::new_with_key(&self.secret);
-        hasher.write(key);
-        let hash = hasher.finish128();
+    pub(super) fn hash(&self, key: &[u8]) -> KeyHash {
+        let hash = SipHasher24::new_with_key(&self.secret).hash(key);
         [hash.h1, hash.h2]
     }
 
-    /// Returns the slot with this hash, or the empty slot for it; `None` if the table is full.
-    fn find(&self, hash: [u64; 2]) -> Option<usize> {
-        let count = self.slots.len() as u64;
-        for attempt in 0..count.saturating_add(JUMPS) {
-            let jumps = attempt.min(JUMPS);
-            let at = hash[0].wrapping_add(jumps.wrapping_mul(hash[1] | 1)).wrapping_add(attempt - jumps);
-            let at = usize::try_from(at.checked_rem(count)?).ok()?;
-            let slot = self.slots.get(at)?;
-            if slot[2] == 0 || slot[..2] == hash {
-                return Some(at);
+    /// Returns, for each hash, the number of the probe that finds its slot or an empty one. If the table has neither,
+    /// that is the number of the last probe.
+    ///
+    /// The search goes in rounds. Each round makes the next probe for all hashes that are still open.
+    fn search(&self, hashes: &[KeyHash]) -> [u64; GROUP] {
+        let mut attempts = [0; GROUP];
+        let mut open: [usize; GROUP] = std::array::from_fn(|index| index);
+        let mut open_count = hashes.len();
+        for attempt in 0..self.slots.len() as u64 + JUMPS {
+            if open_count == 0 {
+                break;
             }
+            // Bring the slots into the cache. No branch depends on what is read here, so all reads overlap. A slot may
+            // span two cache lines, so read both of its ends.
+            let mut touched = 0;
+            for index in &open[..open_count] {
+                let slot = self.slot(hashes[*index], attempt);
+                touched ^= slot[0] ^ slot[2];
+            }
+            std::hint::black_box(touched);
+            let mut still_open = 0;
+            for at in 0..open_count {
+                let index = open[at];
+                attempts[index] = attempt;
+                open[still_open] = index;
+                still_open += usize::from(!ends_search(self.slot(hashes[index], attempt), hashes[index]));
+            }
+            open_count = still_open;
         }
-        None
+        attempts
     }
+
+    fn slot(&self, hash: KeyHash, attempt: u64) -> &[u64; 3] {
+        &self.slots[self.position(hash, attempt)]
+    }
+
+    /// Returns the index of the slot for a probe.
+    fn position(&self, hash: KeyHash, attempt: u64) -> usize {
+        let count = self.slots.len() as u64;
+        let jumps = attempt.min(JUMPS);
+        let jumped = hash[0].wrapping_add(jumps.wrapping_mul(hash[1] | 1));
+        // This scales the 64 bits to the range of the slots, and is faster than a division.
+        let at = ((u128::from(jumped) * u128::from(count)) >> 64) as u64;
+        if attempt <= JUMPS { at as usize } else { ((at + attempt - JUMPS) % count) as usize }
+    }
+}
+
+/// Returns true if the slot is empty or has this hash. The operators are those without a branch, because the outcome is
+/// hard to predict.
+fn ends_search(slot: &[u64; 3], hash: KeyHash) -> bool {
+    (slot[2] == 0) | ((slot[0] == hash[0]) & (slot[1] == hash[1]))
 }
 
 #[cfg(test)]
@@ -103,6 +183,34 @@ mod tests {
         n.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes()
     }
 
+    impl OffsetMap {
+        fn get(&mut self, key: &[u8]) -> Option<Offset> {
+            self.flush();
+            self.get_all(&[self.hash(key)]).next().unwrap()
+        }
+    }
+
+    #[test]
+    fn a_map_fills_up_at_the_same_record_as_one_that_stores_each_key_at_once() {
+        for (slots, load, different) in [(1000, 0.9, 1200), (1000, 1.0, 5000), (300, 0.9, 280), (50, 1.0, 60)] {
+            let mut map = OffsetMap::new(24 * slots, load, 1 << 40, [3; 16]);
+            let mut expected = BTreeMap::new();
+            for offset in 0.. {
+                let n = map.hash(&key(offset))[0] % different;
+                let fits = (expected.len() as u64) < map.max_entries;
+                assert_eq!(map.put(&key(n), Offset(offset as i64)), fits, "record {offset} for {slots} slots");
+                if !fits {
+                    assert_eq!(map.latest(), Offset(offset as i64 - 1));
+                    break;
+                }
+                expected.insert(n, Offset(offset as i64));
+            }
+            let hashes = Vec::from_iter((0..different).map(|n| map.hash(&key(n))));
+            let found = Vec::from_iter(hashes.chunks(GROUP).flat_map(|group| map.get_all(group)));
+            assert_eq!(found, Vec::from_iter((0..different).map(|n| expected.get(&n).copied())));
+        }
+    }
+
     #[test]
     fn the_map_returns_the_last_offset_of_each_key() {
         let mut map = OffsetMap::new(24 * 1000, 0.9, 1 << 40, [7; 16]);
@@ -111,6 +219,7 @@ mod tests {
             assert!(map.put(&key(n % 700), Offset(n as i64)));
             expected.insert(n % 700, Offset(n as i64));
         }
+        map.flush();
         assert_eq!((map.entries, map.latest()), (700, Offset(2999)));
         for n in 0..1400 {
             assert_eq!(map.get(&key(n)), expected.get(&n).copied(), "{n}");

@@ -63,6 +63,17 @@ pub(super) struct BatchRetention {
     pub(super) aborted: Option<AbortedTxn>,
 }
 
+/// What compaction decides for a record, before it looks into the offset map.
+pub(super) enum RecordRetention<'a> {
+    Keep,
+    Drop,
+    /// The record is retained unless the offset map has a later offset for its key.
+    KeepIfLatest {
+        key: &'a [u8],
+        offset: Offset,
+    },
+}
+
 impl RecordFilter<'_> {
     /// Decides what to retain of a batch. Called once for every batch, in log order.
     pub(super) fn retention(
@@ -125,24 +136,20 @@ impl RecordFilter<'_> {
         }
     }
 
-    /// Returns whether a record of a batch is retained.
-    pub(super) fn should_retain(&self, batch: &Batch<'_>, retention: BatchRetention, record: &Record<'_>) -> bool {
-        if retention.drop_records {
-            return false;
-        }
+    /// Decides whether a record is retained, as far as that is possible without a look into the offset map.
+    pub(super) fn record_retention<'r>(&self, batch: &Batch<'_>, record: &Record<'r>) -> RecordRetention<'r> {
         let offset = batch.base_offset().plus(i64::from(record.offset_delta));
         if batch.is_control() || offset > self.map.latest() {
-            return true;
+            return RecordRetention::Keep;
         }
         // Drop records without a key (written before compaction was enabled): nothing could ever supersede them.
-        let Some(key) = record.key else { return false };
-        let is_latest = self.map.get(key).is_none_or(|latest| offset >= latest);
+        let Some(key) = record.key else { return RecordRetention::Drop };
         let is_expired_tombstone = record.value.is_none()
             && !self.is_partial
             && offset < self.compacted_elsewhere
             && batch.delete_horizon().is_some_and(|horizon| self.now >= horizon)
             && self.is_removed_elsewhere(batch);
-        is_latest && !is_expired_tombstone
+        if is_expired_tombstone { RecordRetention::Drop } else { RecordRetention::KeepIfLatest { key, offset } }
     }
 
     /// The delete horizon of tombstones and obsolete markers that the cleaner sees for the first time.

@@ -7,6 +7,7 @@ use model::batch::{
 use model::{Sequence, Timestamp};
 
 use super::record_filter::{BatchRetention, RecordFilter};
+use super::selection::Fate;
 
 /// Maximum decompressed size of a batch.
 pub(super) const MAX_BYTES: usize = i32::MAX as usize;
@@ -30,10 +31,12 @@ pub(super) struct FilterResult {
     pub(super) records_kept: u64,
 }
 
-/// Removes the records that `record_filter` does not retain.
+/// Removes the records whose fate is to be dropped. A batch can be large, so its records are read a second time here,
+/// instead of being buffered since they were selected.
 pub(super) fn filter_batch(
     batch: &Batch<'_>,
     retention: BatchRetention,
+    fates: &[Fate],
     record_filter: &RecordFilter<'_>,
 ) -> Result<FilterResult, BatchError> {
     if retention.drop_records {
@@ -43,16 +46,10 @@ pub(super) fn filter_batch(
             records_kept: 0,
         });
     }
-    // A batch can be large, so read its records twice instead of buffering them: first to select, then to copy.
-    let (mut should_retain, mut records_kept, mut keeps_tombstone) = (Vec::new(), 0, false);
-    for_each_record(batch, MAX_BYTES, |record| -> Result<(), BatchError> {
-        let keep = record_filter.should_retain(batch, retention, &record);
-        should_retain.push(keep);
-        records_kept += u64::from(keep);
-        keeps_tombstone |= keep && record.value.is_none();
-        Ok(())
-    })?;
-    let records = should_retain.len() as u64;
+    let should_retain = fates.iter().map(|fate| *fate != Fate::Dropped);
+    let records = fates.len() as u64;
+    let records_kept = should_retain.clone().map(u64::from).sum();
+    let keeps_tombstone = fates.contains(&Fate::KeptAsTombstone);
     let is_deletion = keeps_tombstone || retention.is_obsolete_marker;
     let needs_horizon = is_deletion && batch.delete_horizon().is_none() && !record_filter.is_partial;
     let kept = if records_kept == 0 {
@@ -69,7 +66,7 @@ pub(super) fn filter_batch(
 /// Builds a batch of the records for which `should_retain` is true. At least one record must be retained.
 pub(super) fn rebuild(
     batch: &Batch<'_>,
-    should_retain: Vec<bool>,
+    should_retain: impl IntoIterator<Item = bool>,
     horizon: Option<Timestamp>,
 ) -> Result<Bytes, BatchError> {
     let mut builder = BatchBuilder::new(BatchSettings {
