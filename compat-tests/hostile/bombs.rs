@@ -40,7 +40,8 @@ fn write_zeros(out: &mut dyn Write) -> Result<()> {
 }
 
 fn gzip() -> Result<Vec<u8>> {
-    let mut out = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    // At level 1, the payload would exceed `MAX_PAYLOAD`.
+    let mut out = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::new(2));
     write_zeros(&mut out)?;
     Ok(out.finish()?)
 }

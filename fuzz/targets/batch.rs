@@ -2,11 +2,15 @@
 //! must be readable afterwards.
 
 use bytes::Bytes;
-use model::Timestamp;
-use model::batch::{Batches, Compression, TimestampType, crc32c, for_each_partial_record, payload};
+use model::batch::{
+    Batches, Compression, TimestampType, crc32c, for_each_partial_record, for_each_tagged_record, payload,
+};
+use model::{SchemaDemand, SubjectStrategy, Timestamp};
 use replication::validate::{Rules, TargetCompression, validate};
 
 const LIMIT: usize = 1 << 20;
+const BOTH_PARTS: SchemaDemand =
+    SchemaDemand { key: Some(SubjectStrategy::Topic), value: Some(SubjectStrategy::Topic) };
 const CODECS: [Compression; 5] =
     [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd];
 
@@ -20,7 +24,10 @@ pub fn check(data: &[u8]) -> bool {
     let bytes = Bytes::from(bytes);
     for batch in Batches::new(&bytes).map_while(Result::ok) {
         let mut seen = 0usize;
-        let walked = for_each_partial_record(&batch, LIMIT, |_| seen += 1);
+        let walked = for_each_partial_record(&batch, LIMIT, |_| seen += 1).outcome;
+        let mut tagged = 0usize;
+        let with_tags = for_each_tagged_record(&batch, LIMIT, BOTH_PARTS, |_, _| tagged += 1).outcome;
+        assert!(with_tags.is_ok() == walked.is_ok() && tagged == seen, "reading schema ids should change nothing");
         if let Ok(payload) = payload(&batch, LIMIT) {
             assert!(payload.bytes().len() <= LIMIT.max(bytes.len()));
             let read = payload.records().filter(Result::is_ok).count();

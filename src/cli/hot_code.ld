@@ -142,7 +142,7 @@ SECTIONS {
 .text._ZN11replication8validate4info9BatchInfo2of17h*
 .text._ZN11replication8validate5check8validate17h*
 .text._ZN11replication8validate5quick13expected_time17h*
-.text._ZN11replication8validate5quick17validate_if_quick17h*
+.text._ZN11replication8validate5quick11quick_limit17h*
 .text._ZN11replication8validate7records8validate28_$u7b$$u7b$closure$u7d$$u7d$17h*
 .text._ZN11replication8validate9Validated17renew_append_time17h*
 .text._ZN11replication9producers9Producers21first_unstable_offset17h*
@@ -588,7 +588,8 @@ SECTIONS {
 .text._ZN5model5batch6stream6Stream8unsigned17h*
 .text._ZN5model5batch7builder12BatchBuilder5begin17h*
 .text._ZN5model5batch7iterate5count17h*
-.text._ZN5model5batch7iterate6stream17h*
+.text._ZN5model5batch6stream6Stream3new17h*
+.text._ZN5model5batch4scan*
 .text._ZN5model5error9ErrorCode9from_code17h*
 .text._ZN5model5topic9TopicName11is_internal17h*
 .text._ZN5tokio3net3tcp6stream9TcpStream14poll_read_priv17h*

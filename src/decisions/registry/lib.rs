@@ -61,7 +61,7 @@ pub use record::Record;
 pub use request::{Decision, Request};
 pub use state::State;
 pub use subject::Subject;
-pub use validation::SchemaTag;
+pub use validation::tag_refusal;
 
 type Object = serde_json::Map<String, serde_json::Value>;
 type Result<T, E = Error> = std::result::Result<T, E>;

@@ -7,15 +7,19 @@ mod check;
 mod info;
 mod quick;
 mod records;
+mod tags;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
+
 use bytes::{Bytes, BytesMut};
-use model::batch::{Compression, TimestampType, patch_max_timestamp};
-use model::{ErrorCode, SchemaDemand, Timestamp, TransactionCheck};
+use model::batch::{BatchError, Compression, TimestampType, patch_max_timestamp};
+use model::{ErrorCode, SchemaDemand, SchemaTag, Timestamp, TransactionCheck};
 
 pub use info::BatchInfo;
-pub use quick::{Thread, WORKER_TIME, validate_if_quick};
+pub use quick::{Thread, WORKER_TIME, quick_limit};
+pub use tags::{MAX_TAGS, find_tagged_records};
 
 /// The source of an append, which decides how much is validated (`AppendOrigin`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -175,5 +179,28 @@ impl ValidationError {
 /// must change. The batch is rebuilt if the topic uses a different codec, or if compressed records have wrong offsets.
 /// An incomplete batch at the end is dropped.
 pub fn validate(batches: &Bytes, rules: &Rules, now: Timestamp) -> Result<Validated, ValidationError> {
-    check::validate(batches, rules, now)
+    check::validate(batches, rules, now, &mut Findings::default())
+}
+
+/// What the validation of a client's batch has found out, even if it rejects the batch.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Findings {
+    /// The number of bytes that were decompressed to check the records. A rebuild reads them again, which is not
+    /// counted.
+    pub decompressed_bytes: usize,
+    /// The different schema tags of the records, or why the records cannot be read. The set stops growing once it has
+    /// more than [`MAX_TAGS`]. `None` if the rules demand no schemas.
+    pub tags: Option<Result<BTreeSet<SchemaTag>, BatchError>>,
+}
+
+/// Validates a client's batch as [`validate()`] does, and reads its schema tags in the same pass.
+pub fn inspect(bytes: &Bytes, rules: &Rules, now: Timestamp) -> (Result<Validated, ValidationError>, Findings) {
+    let mut findings = Findings::default();
+    let outcome = check::validate(bytes, rules, now, &mut findings);
+    // A refusal for a schema takes precedence over the others. So the tags are needed even if the batch was rejected
+    // for its header, before its records were read.
+    if findings.tags.is_none() && !rules.schemas.is_none() {
+        tags::collect_unvalidated(bytes, rules, &mut findings);
+    }
+    (outcome, findings)
 }

@@ -35,7 +35,7 @@ use self::lane::Lane;
 use self::memory::Budgets;
 use self::metrics::RegistryMetrics;
 use self::validation::Admitted;
-pub use self::validation::check_schemas;
+pub use self::validation::validate_with_schemas;
 use self::writer::Writer;
 use crate::internal_topics::controller;
 use crate::peers::Connector;

@@ -14,8 +14,11 @@ mod header;
 mod iterate;
 mod lz4;
 mod patch;
+mod ratio;
 mod record;
+mod scan;
 mod stream;
+mod tagged;
 #[cfg(test)]
 mod tests;
 mod xerial;
@@ -27,9 +30,12 @@ pub use empty_header::empty_batch_header;
 pub use header::{
     Batch, BatchError, Batches, Compression, HEADER_LENGTH, LEADER_EPOCH_AT, LOG_OVERHEAD, TimestampType,
 };
-pub use iterate::{PartialRecord, for_each_partial_record, for_each_record};
+pub use iterate::for_each_record;
 pub use patch::{patch_base_offset_and_epoch, patch_max_timestamp};
+pub use ratio::CompressionRatio;
 pub use record::{Header, Headers, Payload, Record, Records, payload};
+pub use scan::{PartialRecord, Scan, for_each_partial_record};
+pub use tagged::for_each_tagged_record;
 
 /// Returns the CRC-32C (Castagnoli) of `bytes`, the checksum used in record batches and producer snapshots.
 pub fn crc32c(bytes: &[u8]) -> u32 {

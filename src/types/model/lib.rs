@@ -16,6 +16,7 @@ mod log_summary;
 mod numbers;
 pub mod own_tags;
 mod schema_demand;
+mod schema_tag;
 mod security;
 pub mod space;
 mod subnet;
@@ -34,6 +35,7 @@ pub use numbers::{
     ProducerIdAndEpoch, Sequence, Timestamp,
 };
 pub use schema_demand::{SchemaDemand, SubjectStrategy};
+pub use schema_tag::{RecordPart, SchemaId, SchemaTag};
 pub use security::{KafkaPrincipal, SecurityProtocol, UserGroups};
 pub use subnet::{InvalidSubnet, Subnet};
 pub use text::{cut, java_trim};

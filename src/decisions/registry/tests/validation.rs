@@ -1,20 +1,23 @@
 //! Records that name a schema.
 
 use model::SubjectStrategy::{self, Record, Topic, TopicRecord};
-use model::batch::{Batch, BatchBuilder, BatchSettings, Header, payload};
-use model::{SchemaDemand, Timestamp};
+use model::batch::{Batch, BatchBuilder, BatchSettings, Header, for_each_tagged_record};
+use model::{SchemaDemand, SchemaTag, Timestamp};
 use serde_json::{Value, json};
 
 use super::Registry;
-use crate::{Guid, SchemaTag};
+use crate::Guid;
 
 fn admits(registry: &Registry, strategy: SubjectStrategy, value: Option<&[u8]>, header: Option<&[u8]>) -> bool {
     let mut builder = BatchBuilder::new(BatchSettings::default());
     builder.append(Some(b"plain"), value, &[Header { key: b"__value_schema_id", value: header }], Timestamp(1));
     let bytes = builder.build().unwrap();
-    let payload = payload(&Batch::first(&bytes).unwrap(), 1 << 20).unwrap();
-    let record = payload.records().next().unwrap().unwrap();
-    let tags = Vec::from_iter(SchemaTag::all_of(&record, SchemaDemand { key: None, value: Some(strategy) }));
+    let demand = SchemaDemand { key: None, value: Some(strategy) };
+    let mut tags = Vec::new();
+    let scan = for_each_tagged_record(&Batch::first(&bytes).unwrap(), 1 << 20, demand, |_, of_record| {
+        tags.extend(of_record.into_iter().flatten());
+    });
+    assert_eq!(scan.outcome, Ok(()));
     assert_eq!(SchemaTag::decode_all(&SchemaTag::encode_all(tags.clone())).as_ref(), Some(&tags));
     tags.into_iter().all(|it| registry.state.admits("t", it))
 }

@@ -4,9 +4,14 @@ use bytes::Bytes;
 use model::batch::{Batch, BatchError, Batches, Compression};
 use model::{ErrorCode, Timestamp, TransactionCheck};
 
-use super::{AppendOrigin, BatchInfo, Rules, Validated, ValidationError, records};
+use super::{AppendOrigin, BatchInfo, Findings, Rules, Validated, ValidationError, records};
 
-pub(super) fn validate(bytes: &Bytes, rules: &Rules, now: Timestamp) -> Result<Validated, ValidationError> {
+pub(super) fn validate(
+    bytes: &Bytes,
+    rules: &Rules,
+    now: Timestamp,
+    findings: &mut Findings,
+) -> Result<Validated, ValidationError> {
     match rules.origin {
         AppendOrigin::Client | AppendOrigin::Coordinator => {
             let batch = only_batch(bytes, rules)?;
@@ -14,7 +19,7 @@ pub(super) fn validate(bytes: &Bytes, rules: &Rules, now: Timestamp) -> Result<V
             if rules.origin == AppendOrigin::Client {
                 validate_client_header(&batch)?;
             }
-            records::validate(&bytes.slice(..batch.len()), &batch, rules, now)
+            records::validate(&bytes.slice(..batch.len()), &batch, rules, now, findings)
         }
         AppendOrigin::Replication | AppendOrigin::Raft => validate_copied(bytes, rules.origin),
     }

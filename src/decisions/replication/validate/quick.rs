@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
-use model::batch::{Batch, Compression};
-use model::{ErrorCode, Timestamp};
+use model::batch::{Batch, Compression, CompressionRatio};
 
-use super::{Rules, TargetCompression, Validated, ValidationError, validate};
+use super::{Rules, TargetCompression};
 
-/// The assumed compression ratio. A compressed batch does not state the size of its records, so that size is estimated.
-const USUAL_RATIO: usize = 3;
+/// A compressed batch counts as this much larger than its estimate, in percent. Without a margin, half the batches of a
+/// producer near the limit would exceed it, and would be decompressed twice.
+const MARGIN_PERCENT: usize = 40;
 /// The default of `compression.zstd.level`. Higher levels spend milliseconds on their tables alone.
 const QUICK_ZSTD_LEVEL: i32 = 3;
 
@@ -32,50 +31,41 @@ pub enum Thread {
 impl Thread {
     /// Chooses the thread from the headers of a request's batches. This is only an estimate: the records may turn out
     /// to be larger, or may have to be recompressed with another codec.
-    pub fn for_batches<'a>(batches: impl Iterator<Item = &'a [u8]>) -> Self {
-        let expected: Duration = batches.map(expected_time).sum();
+    pub fn for_batches<'a>(batches: impl Iterator<Item = &'a [u8]>, ratio: &CompressionRatio) -> Self {
+        let expected: Duration = batches.map(|bytes| expected_time(bytes, ratio)).sum();
         if expected > WORKER_TIME { Self::Own } else { Self::Worker }
     }
 }
 
 /// Returns roughly how long it takes to read a batch of typical records.
-fn expected_time(bytes: &[u8]) -> Duration {
+fn expected_time(bytes: &[u8], ratio: &CompressionRatio) -> Duration {
     let Ok(batch) = Batch::first(bytes) else { return Duration::ZERO };
-    let nanos_per_kilobyte = match batch.compression().unwrap_or(Compression::None) {
-        Compression::None => 100,
-        Compression::Lz4 | Compression::Snappy => 2_000,
-        Compression::Zstd => 5_000,
-        Compression::Gzip => 12_000,
+    let (size, nanos_per_kilobyte) = match batch.compression().unwrap_or(Compression::None) {
+        Compression::None => (bytes.len(), 100),
+        Compression::Lz4 | Compression::Snappy => (ratio.expand(bytes.len()), 650),
+        Compression::Zstd => (ratio.expand(bytes.len()), 1_500),
+        Compression::Gzip => (ratio.expand(bytes.len()), 3_000),
     };
     let records = u64::try_from(batch.count()).unwrap_or(0);
-    Duration::from_nanos(bytes.len() as u64 * nanos_per_kilobyte / 1_000 + records * NANOS_PER_RECORD)
+    Duration::from_nanos((size as u64).saturating_mul(nanos_per_kilobyte) / 1_000 + records * NANOS_PER_RECORD)
 }
 
-/// Validates a client's batch as [`validate()`] does, but gives up and returns `None` as soon as the work turns out to
-/// be too much for `thread`.
-pub fn validate_if_quick(
-    bytes: &Bytes,
-    rules: &Rules,
-    now: Timestamp,
-    thread: Thread,
-) -> Option<Result<Validated, ValidationError>> {
+/// Returns how many bytes `thread` may decompress to validate a client's batch, before it has to give up. Returns `None`
+/// if the batch is expected to be too much work, so that `thread` should not even begin.
+pub fn quick_limit(bytes: &[u8], rules: &Rules, thread: Thread, ratio: &CompressionRatio) -> Option<usize> {
     let source = Batch::first(bytes).and_then(|batch| batch.compression()).unwrap_or(Compression::None);
-    let mut budget = match rules.compression {
+    let mut limit = match rules.compression {
         TargetCompression::Codec { codec, level } if codec != source => quick_to_write(codec, level),
         _ => quick_to_read(source),
     };
     if thread == Thread::Worker {
-        budget /= WORKER_DIVISOR;
+        limit /= WORKER_DIVISOR;
     }
-    let expected = if source == Compression::None { bytes.len() } else { bytes.len() * USUAL_RATIO };
-    if expected > budget {
-        return None;
-    }
-    let limited = Rules { max_decompressed_bytes: budget.min(rules.max_decompressed_bytes), ..rules.clone() };
-    match validate(bytes, &limited, now) {
-        Err(error) if error.code == ErrorCode::MessageTooLarge => None,
-        outcome => Some(outcome),
-    }
+    let expected = match source {
+        Compression::None => bytes.len(),
+        _ => ratio.expand(bytes.len()).saturating_mul(100 + MARGIN_PERCENT) / 100,
+    };
+    if expected > limit { None } else { Some(limit) }
 }
 
 /// Returns how many bytes of records a codec decompresses in about a millisecond.

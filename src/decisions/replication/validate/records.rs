@@ -8,7 +8,7 @@ use model::batch::{
 use model::{ErrorCode, ProducerEpoch, ProducerId, Timestamp, TransactionCheck};
 
 use super::check::{error_of, validate_size};
-use super::{BatchInfo, Rules, TargetCompression, Validated, ValidationError};
+use super::{BatchInfo, Findings, Rules, TargetCompression, Validated, ValidationError, tags};
 
 /// The maximum number of record errors in a response, so that a small request cannot cause a huge response.
 const MAX_RECORD_ERRORS: usize = 4096;
@@ -20,6 +20,7 @@ pub(super) fn validate(
     batch: &Batch<'_>,
     rules: &Rules,
     now: Timestamp,
+    findings: &mut Findings,
 ) -> Result<Validated, ValidationError> {
     let source = batch.compression().map_err(error_of)?;
     let (codec, level) = match rules.compression {
@@ -29,8 +30,13 @@ pub(super) fn validate(
         TargetCompression::Codec { codec, level } => (codec, level),
     };
     let mut validator = RecordValidator::new(batch, rules, now);
-    for_each_partial_record(batch, rules.max_decompressed_bytes, |record| validator.record(&record))
-        .map_err(error_of)?;
+    if rules.schemas.is_none() {
+        let scan = for_each_partial_record(batch, rules.max_decompressed_bytes, |record| validator.record(&record));
+        findings.decompressed_bytes = scan.decompressed_bytes;
+        scan.outcome?;
+    } else {
+        tags::collect(batch, rules, findings, |record| validator.record(&record))?;
+    }
     let uncompressed = source == Compression::None && codec == Compression::None;
     // Rebuild the batch to change its codec, or to renumber records whose offsets are not consecutive. As in Kafka,
     // record offsets are not checked if an uncompressed batch is stored uncompressed.
@@ -111,7 +117,7 @@ impl<'a> RecordValidator<'a> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn record(&mut self, record: &PartialRecord) {
         let timestamp = match self.source_type {
             TimestampType::CreateTime => Timestamp(self.base_timestamp.wrapping_add(record.timestamp_delta)),

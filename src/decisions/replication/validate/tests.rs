@@ -1,9 +1,11 @@
 //! Tests of batch validation: rejections, their error codes, and conversions.
 
 mod hostile;
+mod tags;
 
 use model::batch::{
-    Batch, BatchBuilder, BatchSettings, EndTransactionMarker, HEADER_LENGTH, TimestampType, crc32c, payload,
+    Batch, BatchBuilder, BatchSettings, CompressionRatio, EndTransactionMarker, HEADER_LENGTH, TimestampType, crc32c,
+    payload,
 };
 use model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence};
 
@@ -299,13 +301,9 @@ fn a_validation_is_quick_unless_it_compresses_or_decompresses_much() {
         (Compression::Zstd, 2_000_000, TargetCompression::Producer, false),
     ] {
         let batch = built(BatchSettings { compression: source, ..BatchSettings::default() }, Some(&vec![0; bytes]));
-        let batch = Bytes::from(batch);
         let rules = Rules { compression, ..Rules::default() };
-        let expected = is_quick.then(|| Ok(validate(&batch, &rules, NOW).unwrap()));
-        assert!(
-            validate_if_quick(&batch, &rules, NOW, Thread::Own) == expected,
-            "{bytes} bytes, {source:?} to {compression:?}"
-        );
+        let limit = quick_limit(&batch, &rules, Thread::Own, &CompressionRatio::default());
+        assert_eq!(limit >= Some(bytes), is_quick, "{bytes} bytes, {source:?} to {compression:?}");
     }
 }
 
@@ -315,6 +313,7 @@ fn a_worker_keeps_only_what_is_quick_to_validate() {
         Bytes::from(built(BatchSettings { compression, ..BatchSettings::default() }, Some(value)))
     };
     let value = Vec::from_iter((0..1_250u32).flat_map(|it| it.wrapping_mul(2_654_435_761).to_be_bytes()));
+    let ratio = CompressionRatio::default();
     for (codec, count, expected) in [
         (Compression::None, 200, Thread::Worker),
         (Compression::Lz4, 16, Thread::Worker),
@@ -323,11 +322,19 @@ fn a_worker_keeps_only_what_is_quick_to_validate() {
         (Compression::Gzip, 16, Thread::Own),
     ] {
         let batch = batch(codec, &value);
-        assert_eq!(Thread::for_batches(std::iter::repeat_n(&batch[..], count)), expected, "{count} of {codec:?}");
+        assert_eq!(
+            Thread::for_batches(std::iter::repeat_n(&batch[..], count), &ratio),
+            expected,
+            "{count} of {codec:?}"
+        );
     }
     let looks_small = batch(Compression::Gzip, &vec![0; 400_000]);
-    assert!(validate_if_quick(&looks_small, &Rules::default(), NOW, Thread::Worker).is_none());
-    assert!(validate_if_quick(&looks_small, &Rules::default(), NOW, Thread::Own).is_some());
+    let limit_on = |thread| quick_limit(&looks_small, &Rules::default(), thread, &ratio);
+    assert!(limit_on(Thread::Worker).is_some_and(|limit| limit < 400_000));
+    assert!(limit_on(Thread::Own).is_some_and(|limit| limit > 400_000));
+    ratio.note(looks_small.len(), 400_000);
+    assert_eq!(Thread::for_batches([&looks_small[..]].into_iter(), &ratio), Thread::Own);
+    assert_eq!(limit_on(Thread::Worker), None);
 }
 
 #[test]

@@ -16,6 +16,7 @@ mod keyed;
 mod kit;
 mod misdirected;
 mod model;
+mod old_gzip;
 mod power;
 mod reading;
 mod reading_on;

@@ -8,8 +8,8 @@
 use std::collections::BTreeSet;
 
 use kafka_protocol::messages::DescribeClusterRequest;
-use model::NodeId;
-use registry::{Record, SchemaTag, State};
+use model::{NodeId, SchemaTag};
+use registry::{Record, State};
 use wire::own_fields::{self, RegistryAnswer, RegistryCall};
 
 use super::job::Failure;

@@ -1,26 +1,22 @@
 //! Checks that a producer's records have the schemas that their topic demands.
 
 use std::collections::BTreeSet;
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use host::sync::Mutex;
-use model::batch::{Batch, BatchError, payload};
-use model::{ErrorCode, TopicId, TopicName};
-use registry::{SchemaTag, State};
+use model::{ErrorCode, SchemaTag, TopicId, TopicName};
+use registry::{State, tag_refusal};
 use replicas::Partition;
 use replicas::append::ProduceError;
-use replication::validate::{Rules, ValidationError};
+use replicas::validation::{Validation, Validator};
+use replication::validate::{MAX_TAGS, ValidationError};
 
 use super::copy::View;
 use super::job::Failure;
 use super::{STALE_AFTER, SchemaRegistry};
 
 const MAX_ADMITTED: usize = 100_000;
-/// The maximum number of different schema ids in a batch.
-const MAX_TAGS: usize = 10_000;
-/// The maximum number of records that a refusal names.
-const MAX_NAMED: usize = 1_000;
 
 /// A cache of the schema tags that were found valid in one view of the registry.
 #[derive(Default)]
@@ -86,60 +82,40 @@ fn undecided(cause: &str) -> ProduceError {
     refusal(ErrorCode::NotEnoughReplicas, format!("the topic demands a schema, which cannot be checked: {cause}"))
 }
 
-/// Visits the tags of the first batch, each with the index of its record. The append refuses a second batch.
-fn visit_tags(
-    records: &[u8],
-    rules: &Rules,
-    mut visit: impl FnMut(i32, SchemaTag) -> ControlFlow<()>,
-) -> Result<(), BatchError> {
-    let batch = Batch::first(records)?;
-    batch.check_crc()?;
-    for (index, record) in (0..).zip(payload(&batch, rules.max_decompressed_bytes)?.records()) {
-        if SchemaTag::all_of(&record?, rules.schemas).try_for_each(|tag| visit(index, tag)).is_break() {
-            break;
-        }
-    }
-    Ok(())
+fn unreadable(error: ValidationError) -> ProduceError {
+    refusal(error.code, error.message)
 }
 
-fn go_on_if(condition: bool) -> ControlFlow<()> {
-    if condition { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-}
-
-/// Refuses a batch in which a record lacks the id of a schema that is registered for the topic.
-pub async fn check_schemas(
+/// Validates a batch, and refuses it if a record lacks the id of a schema that is registered for the topic. That
+/// refusal comes before those of the validation, which the append reports.
+pub async fn validate_with_schemas(
     registry: Option<&SchemaRegistry>,
     partition: &Partition,
-    records: &[u8],
-) -> Result<(), ProduceError> {
+    records: &Bytes,
+    validator: &mut Validator<'_>,
+) -> Result<Validation, ProduceError> {
     let registry = registry.ok_or_else(|| undecided(&format!("its leader has no {}", config::REGISTRY_LISTENER)))?;
-    let (rules, mut tags) = (partition.rules.load_full(), BTreeSet::new());
-    if records.len() > rules.max_message_bytes {
+    if records.len() > partition.rules.load().max_message_bytes {
         return Err(ErrorCode::MessageTooLarge.into());
     }
-    let unreadable = |error: BatchError| {
-        let message = error.to_string();
-        refusal(ValidationError::from(error).code, message)
-    };
-    visit_tags(records, &rules, |_, tag| {
-        tags.insert(tag);
-        go_on_if(tags.len() <= MAX_TAGS)
-    })
-    .map_err(unreadable)?;
+    let mut validation = validator.validate(partition, records).await;
+    // There are no tags if the topic has just stopped demanding schemas, or if the validation's thread has failed. In
+    // the second case, the append refuses the batch.
+    let Some(tags) = validation.tags.take() else { return Ok(validation) };
+    let mut tags = tags.map_err(|error| unreadable(error.into()))?;
     if tags.len() > MAX_TAGS {
         return Err(refusal(ErrorCode::InvalidRecord, format!("a batch may have {MAX_TAGS} different schema ids")));
     }
     let sifted = host::task::timeout(STALE_AFTER, registry.sift(partition, &mut tags)).await;
     sifted.map_err(|_| undecided("the registry does not answer"))?.map_err(|failure| undecided(&failure.message()))?;
-    let Some(first) = tags.first() else { return Ok(()) };
-    let mut error = refusal(ErrorCode::InvalidRecord, first.refusal(&partition.id.topic));
-    visit_tags(records, &rules, |index, tag| {
-        if tags.contains(&tag) && error.records.last().is_none_or(|(last, _)| *last != index) {
-            error.records.push((index, Some(tag.refusal(&partition.id.topic))));
-        }
-        go_on_if(error.records.len() < MAX_NAMED)
-    })
-    .map_err(unreadable)?;
+    let Some(first) = tags.first() else { return Ok(validation) };
+    // The validation may hold a rebuilt batch. Free it, because the next pass may have to wait for a permit.
+    drop(validation);
+    let topic = &partition.id.topic;
+    let mut error = refusal(ErrorCode::InvalidRecord, tag_refusal(*first, topic));
+    for (index, tag) in validator.find_tagged_records(partition, records, tags).await.map_err(unreadable)? {
+        error.records.push((index, Some(tag_refusal(tag, topic))));
+    }
     registry.metrics.refused_batches.increment();
     Err(error)
 }

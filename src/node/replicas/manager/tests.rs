@@ -62,7 +62,9 @@ fn only(mut result: FetchResult) -> Result<Found, ReadFailure> {
 impl TestBroker {
     fn produce(&self, partition: &Arc<Partition>, records: usize) -> LeaderAppend {
         let thread = replication::validate::Thread::Own;
-        let validation = super::validation::Validation::if_quick(partition, &batch(records), true, thread).unwrap();
+        let ratio = Default::default();
+        let mut validator = super::validation::Validator::new(thread, true, &ratio);
+        let validation = validator.validate_if_quick(partition, &batch(records)).unwrap();
         self.replicas.append(&partition.try_write_turn().unwrap(), partition, validation, ACKS_ALL).unwrap()
     }
 

@@ -1,14 +1,21 @@
 //! Validates a producer's records before the append takes a turn at the disk. A long validation runs in the background,
 //! so it does not block a worker thread either.
 
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use host::clock::monotonic;
 use host::system::PerProcess;
-use model::ErrorCode;
-use replication::validate::{Rules, Thread, Validated, ValidationError, WORKER_TIME, validate, validate_if_quick};
+use model::batch::{BatchError, CompressionRatio};
+use model::{ErrorCode, SchemaTag};
+use replication::validate::{
+    Findings, Rules, Thread, Validated, ValidationError, WORKER_TIME, find_tagged_records, inspect, quick_limit,
+};
 use tokio::sync::Semaphore;
 
 use super::append::ProduceError;
@@ -22,67 +29,141 @@ static LONG_VALIDATIONS: PerProcess<Semaphore> = PerProcess::new(|| Semaphore::n
 pub struct Validation {
     pub(super) sent_bytes: usize,
     pub(super) outcome: Result<Validated, ProduceError>,
+    /// The schema tags of the records, as in [`Findings::tags`].
+    pub tags: Option<Result<BTreeSet<SchemaTag>, BatchError>>,
 }
 
 /// Validates the batches of one request.
-pub struct Validator {
+pub struct Validator<'a> {
     thread: Thread,
     allows_zstd: bool,
+    ratio: &'a CompressionRatio,
     /// The time spent on validation since the request has last yielded here.
     spent: Duration,
+    /// The bytes that the validations have decompressed, including those of attempts that were given up.
+    #[cfg(test)]
+    decompressed_bytes: usize,
 }
 
-impl Validator {
-    /// `thread` is the one that handles the request.
-    pub fn new(thread: Thread, allows_zstd: bool) -> Self {
-        Self { thread, allows_zstd, spent: Duration::ZERO }
+impl<'a> Validator<'a> {
+    /// `thread` is the one that handles the request, and `ratio` is that of the request's connection.
+    pub fn new(thread: Thread, allows_zstd: bool, ratio: &'a CompressionRatio) -> Self {
+        Self {
+            thread,
+            allows_zstd,
+            ratio,
+            spent: Duration::ZERO,
+            #[cfg(test)]
+            decompressed_bytes: 0,
+        }
     }
 
     /// Validates records by the partition's rules, and gives them its `compression.type`.
     pub async fn validate(&mut self, partition: &Partition, records: &Bytes) -> Validation {
-        // The request takes longer than its headers suggested. Let the worker poll its sockets.
+        self.yield_if_due().await;
+        if let Some(validation) = self.validate_if_quick(partition, records) {
+            return validation;
+        }
+        let rules = self.rules_of(partition);
+        let bytes = records.clone();
+        // Box this future, so that it does not enlarge the future of every request.
+        let inspecting = Box::pin(in_background(move || inspect(&bytes, &rules, host::clock::now())));
+        let (outcome, findings) = match inspecting.await {
+            Ok(inspected) => inspected,
+            Err(error) => (Err(error), Findings::default()),
+        };
+        self.learn(records, &findings);
+        Validation::new(partition, records, outcome, findings)
+    }
+
+    /// Validates records on this thread. Returns `None` if that is expected to be too much work, or turns out to be.
+    pub(super) fn validate_if_quick(&mut self, partition: &Partition, records: &Bytes) -> Option<Validation> {
+        let rules = self.quick_rules(partition, records)?;
+        let start = monotonic();
+        let (outcome, findings) = inspect(records, &rules, host::clock::now());
+        self.spent += monotonic().duration_since(start);
+        self.learn(records, &findings);
+        if findings.decompressed_bytes > rules.max_decompressed_bytes {
+            return None;
+        }
+        Some(Validation::new(partition, records, outcome, findings))
+    }
+
+    /// Returns the indexes of the first records that have one of `tags`, each with that tag. The work has the same
+    /// limits as a validation.
+    pub async fn find_tagged_records(
+        &mut self,
+        partition: &Partition,
+        records: &Bytes,
+        tags: BTreeSet<SchemaTag>,
+    ) -> Result<Vec<(i32, SchemaTag)>, ValidationError> {
+        self.yield_if_due().await;
+        if let Some(rules) = self.quick_rules(partition, records) {
+            let start = monotonic();
+            let found = find_tagged_records(records, &rules, &tags);
+            self.spent += monotonic().duration_since(start);
+            if let Ok(found) = found {
+                return Ok(found);
+            }
+        }
+        let rules = self.rules_of(partition);
+        let bytes = records.clone();
+        Ok(in_background(move || find_tagged_records(&bytes, &rules, &tags)).await??)
+    }
+
+    /// Lets the worker poll its sockets, if the request takes longer than its headers suggested.
+    async fn yield_if_due(&mut self) {
         if self.thread == Thread::Worker && self.spent > WORKER_TIME {
             host::task::yield_now().await;
             self.spent = Duration::ZERO;
         }
-        let start = monotonic();
-        if let Some(validation) = Validation::if_quick(partition, records, self.allows_zstd, self.thread) {
-            self.spent += monotonic().duration_since(start);
-            return validation;
+    }
+
+    fn rules_of(&self, partition: &Partition) -> Rules {
+        Rules { zstd_allowed: self.allows_zstd, ..Rules::clone(&partition.rules.load()) }
+    }
+
+    /// Returns the partition's rules with this thread's limit on decompression, or `None` if the records are expected
+    /// to exceed that limit.
+    fn quick_rules(&self, partition: &Partition, records: &[u8]) -> Option<Rules> {
+        let mut rules = self.rules_of(partition);
+        let limit = quick_limit(records, &rules, self.thread, self.ratio)?;
+        rules.max_decompressed_bytes = rules.max_decompressed_bytes.min(limit);
+        Some(rules)
+    }
+
+    fn learn(&mut self, records: &[u8], findings: &Findings) {
+        self.ratio.note(records.len(), findings.decompressed_bytes);
+        #[cfg(test)]
+        {
+            self.decompressed_bytes += findings.decompressed_bytes;
         }
-        let outcome = validate_in_background(records.clone(), rules_of(partition, self.allows_zstd)).await;
-        Validation::new(partition, records, outcome)
     }
 }
 
 impl Validation {
-    pub(super) fn if_quick(partition: &Partition, records: &Bytes, allows_zstd: bool, thread: Thread) -> Option<Self> {
-        let outcome = validate_if_quick(records, &rules_of(partition, allows_zstd), host::clock::now(), thread)?;
-        Some(Self::new(partition, records, outcome))
-    }
-
-    fn new(partition: &Partition, records: &[u8], outcome: Result<Validated, ValidationError>) -> Self {
-        Self { sent_bytes: records.len(), outcome: outcome.map_err(|error| produce_error(partition, records, error)) }
+    fn new(
+        partition: &Partition,
+        records: &[u8],
+        outcome: Result<Validated, ValidationError>,
+        findings: Findings,
+    ) -> Self {
+        let outcome = outcome.map_err(|error| produce_error(partition, records, error));
+        Self { sent_bytes: records.len(), outcome, tags: findings.tags }
     }
 }
 
-fn rules_of(partition: &Partition, zstd_allowed: bool) -> Rules {
-    Rules { zstd_allowed, ..Rules::clone(&partition.rules.load()) }
-}
-
-#[host::task::compiled_once]
-async fn validate_in_background(records: Bytes, rules: Rules) -> Result<Validated, ValidationError> {
+/// Runs a long pass over a batch, at a low priority. The pass begins only once it has a permit, so a batch that waits
+/// holds no decoder.
+async fn in_background<T: Send + 'static>(pass: impl FnOnce() -> T + Send + 'static) -> Result<T, ValidationError> {
     let permits: Arc<Semaphore> = LONG_VALIDATIONS.get().into_owned();
     let permit = permits.acquire_owned().await;
-    let validating = host::task::background(move || {
+    let running = host::task::background(move || {
         // The thread keeps running even if the client disconnects, so the thread must be the one that holds the permit.
         let _permit = permit;
-        validate(&records, &rules, host::clock::now())
+        pass()
     });
-    match validating.await {
-        Ok(outcome) => outcome,
-        Err(error) => Err(ValidationError::new(ErrorCode::UnknownServerError, error.to_string())),
-    }
+    running.await.map_err(|error| ValidationError::new(ErrorCode::UnknownServerError, error.to_string()))
 }
 
 fn produce_error(partition: &Partition, records: &[u8], error: ValidationError) -> ProduceError {

@@ -95,7 +95,7 @@ impl Encoder {
 /// [`BatchError::TooLarge`] beyond the limit, [`BatchError::Decompress`] for damaged bytes.
 pub fn decompress(codec: Compression, bytes: &[u8], limit: usize) -> Result<Vec<u8>, BatchError> {
     let mut out = Vec::new();
-    let read = reader(codec, bytes)?.take(limit as u64 + 1).read_to_end(&mut out);
+    let read = reader(codec, bytes, Provenance::Log)?.take(limit as u64 + 1).read_to_end(&mut out);
     if out.len() > limit {
         return Err(BatchError::TooLarge(limit));
     }
@@ -103,14 +103,27 @@ pub fn decompress(codec: Compression, bytes: &[u8], limit: usize) -> Result<Vec<
     Ok(out)
 }
 
+/// Where compressed bytes come from. The readers of gzip and lz4 are stricter with a producer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Provenance {
+    /// The bytes are being validated, so they must be readable for every consumer.
+    Producer,
+    /// The bytes may have been accepted by an earlier release.
+    Log,
+}
+
 /// Returns a reader of the decompressed `bytes`. Memory use is bounded by the codec's window or block size. A snappy
 /// block is decompressed in one piece, and can expand to 22 times its compressed size.
-pub(super) fn reader<'a>(codec: Compression, bytes: &'a [u8]) -> Result<Box<dyn Read + 'a>, BatchError> {
+pub(super) fn reader<'a>(
+    codec: Compression,
+    bytes: &'a [u8],
+    provenance: Provenance,
+) -> Result<Box<dyn Read + 'a>, BatchError> {
     Ok(match codec {
         Compression::None => Box::new(bytes),
-        Compression::Gzip => Box::new(gzip::Reader::new(bytes)),
+        Compression::Gzip => Box::new(gzip::Reader::new(bytes, provenance)),
         Compression::Snappy => Box::new(xerial::Reader::new(bytes)),
-        Compression::Lz4 => Box::new(lz4::Reader::new(bytes)),
+        Compression::Lz4 => Box::new(lz4::Reader::new(bytes, provenance)),
         Compression::Zstd => {
             // If the first frame's window is at most 8 MiB, `streaming_limit` does not lower the output limit. It never
             // looks at later frames, so make the decoder reject any of them that has a larger window.

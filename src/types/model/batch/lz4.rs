@@ -2,11 +2,15 @@
 //! other frame reached the log, Java consumers could never read past it. A frame must have independent blocks and an
 //! end mark. Bytes after the end mark are ignored.
 
+mod ending;
+
 use std::hash::Hasher;
 use std::io::{self, Read};
 
 use lz4_flex::block;
 use twox_hash::XxHash32;
+
+use super::compression::Provenance;
 
 const MAGIC: [u8; 4] = 0x184D_2204u32.to_le_bytes();
 /// The bit of a block's length field that marks an uncompressed block.
@@ -20,6 +24,7 @@ pub(super) struct Reader<'a> {
     rest: Option<&'a [u8]>,
     /// `None` until the header is read.
     frame: Option<Frame>,
+    provenance: Provenance,
     block: Vec<u8>,
     at: usize,
 }
@@ -82,7 +87,7 @@ impl Frame {
     }
 
     /// Decompresses the next block into `out`; returns false at the end mark.
-    fn next(self, rest: &mut &[u8], out: &mut Vec<u8>) -> io::Result<bool> {
+    fn next(self, rest: &mut &[u8], out: &mut Vec<u8>, provenance: Provenance) -> io::Result<bool> {
         let length = take_u32(rest)?;
         let (is_stored, length) = (length & STORED != 0, (length & !STORED) as usize);
         out.clear();
@@ -110,6 +115,9 @@ impl Frame {
                 written = block::decompress_into(block, out);
             }
             out.truncate(written.map_err(|_| invalid("a damaged lz4 block"))?);
+            if provenance == Provenance::Producer && ending::is_too_short(block, out, self.block_max) {
+                return Err(invalid("an lz4 block whose last match is too near its end"));
+            }
         }
         if self.has_block_checksums && take_u32(rest)? != hash(block) {
             return Err(invalid("lz4 block checksum mismatch"));
@@ -119,8 +127,8 @@ impl Frame {
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(bytes: &'a [u8]) -> Self {
-        Self { rest: Some(bytes), frame: None, block: Vec::new(), at: 0 }
+    pub(super) fn new(bytes: &'a [u8], provenance: Provenance) -> Self {
+        Self { rest: Some(bytes), frame: None, provenance, block: Vec::new(), at: 0 }
     }
 
     /// Replaces the contents of `out` with the next non-empty block. At the end of the frame, `out` is left empty. Do
@@ -133,7 +141,7 @@ impl<'a> Reader<'a> {
                 Some(frame) => frame,
                 None => *self.frame.insert(Frame::read(rest)?),
             };
-            if !frame.next(rest, out)? {
+            if !frame.next(rest, out, self.provenance)? {
                 self.rest = None;
             }
         }
@@ -165,7 +173,7 @@ mod tests {
 
     fn read(bytes: &[u8]) -> Result<Vec<u8>, io::ErrorKind> {
         let mut out = Vec::new();
-        Reader::new(bytes).read_to_end(&mut out).map_err(|error| error.kind())?;
+        Reader::new(bytes, Provenance::Producer).read_to_end(&mut out).map_err(|error| error.kind())?;
         Ok(out)
     }
 

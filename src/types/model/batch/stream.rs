@@ -2,9 +2,14 @@
 
 use std::io::Read;
 
-use super::{BatchError, Compression, compression, lz4};
+use super::compression::{self, Provenance, streaming_limit};
+use super::{Batch, BatchError, Compression, lz4};
 
-const WINDOW: usize = 16 * 1024;
+/// gzip is faster with a large window. A small batch gets a small one, because a new window has to be zeroed.
+const MIN_WINDOW: usize = 16 * 1024;
+const MAX_WINDOW: usize = 64 * 1024;
+/// Few batches expand by more than this factor.
+const WINDOW_PER_BYTE: usize = 8;
 
 /// A stream of decompressed bytes.
 pub(super) struct Stream<'a> {
@@ -25,10 +30,15 @@ enum Source<'a> {
 }
 
 impl<'a> Stream<'a> {
-    pub(super) fn new(codec: Compression, bytes: &'a [u8], limit: usize) -> Result<Self, BatchError> {
+    /// Returns the records of a batch as a stream of at most `limit` bytes.
+    pub(super) fn new(batch: &Batch<'a>, limit: usize, provenance: Provenance) -> Result<Self, BatchError> {
+        let codec = batch.compression()?;
+        let bytes = batch.payload();
+        let limit = streaming_limit(codec, bytes, limit);
+        let window_len = bytes.len().saturating_mul(WINDOW_PER_BYTE).clamp(MIN_WINDOW, MAX_WINDOW);
         let (source, window) = match codec {
-            Compression::Lz4 => (Source::Lz4(lz4::Reader::new(bytes)), Vec::new()),
-            _ => (Source::Other(compression::reader(codec, bytes)?), vec![0; WINDOW]),
+            Compression::Lz4 => (Source::Lz4(lz4::Reader::new(bytes, provenance)), Vec::new()),
+            _ => (Source::Other(compression::reader(codec, bytes, provenance)?), vec![0; window_len]),
         };
         Ok(Self { codec, source, window, at: 0, filled: 0, before: 0, limit })
     }
@@ -36,6 +46,17 @@ impl<'a> Stream<'a> {
     /// Returns the number of bytes read.
     pub(super) fn position(&self) -> u64 {
         self.before + self.at as u64
+    }
+
+    /// Returns the number of bytes that were decompressed, including those that are not read yet.
+    pub(super) fn decompressed(&self) -> usize {
+        self.before as usize + self.filled
+    }
+
+    /// Decompresses and discards all that is left.
+    pub(super) fn skip_to_end(&mut self) -> Result<(), BatchError> {
+        while !self.refill()? {}
+        Ok(())
     }
 
     /// Returns whether the stream has ended.
@@ -48,6 +69,7 @@ impl<'a> Stream<'a> {
     fn refill(&mut self) -> Result<bool, BatchError> {
         self.before += self.filled as u64;
         self.at = 0;
+        self.filled = 0;
         let read = match &mut self.source {
             Source::Lz4(reader) => reader.next_block(&mut self.window).map(|()| self.window.len()),
             Source::Other(reader) => reader.read(&mut self.window),
@@ -81,7 +103,7 @@ impl<'a> Stream<'a> {
         Ok(byte)
     }
 
-    pub(super) fn skip(&mut self, length: usize) -> Result<(), BatchError> {
+    fn skip(&mut self, length: usize) -> Result<(), BatchError> {
         let mut left = length;
         while left > 0 {
             self.require_byte()?;
@@ -92,12 +114,18 @@ impl<'a> Stream<'a> {
         Ok(())
     }
 
-    /// Skips a length-prefixed field and returns its length; `None` if the length is negative, which means null.
-    pub(super) fn skip_nullable(&mut self) -> Result<Option<usize>, BatchError> {
-        match usize::try_from(self.varint()?) {
-            Ok(length) => self.skip(length).map(|()| Some(length)),
-            Err(_) => Ok(None),
-        }
+    /// Reads a length-prefixed field, and returns its length; `None` if the length is negative, which means null.
+    /// Replaces the contents of `start` with the field's first `wanted` bytes, and skips the others.
+    pub(super) fn start_of_nullable(
+        &mut self,
+        wanted: usize,
+        start: &mut Vec<u8>,
+    ) -> Result<Option<usize>, BatchError> {
+        start.clear();
+        let Ok(length) = usize::try_from(self.varint()?) else { return Ok(None) };
+        self.read(length.min(wanted), start)?;
+        self.skip(length - start.len())?;
+        Ok(Some(length))
     }
 
     pub(super) fn varint(&mut self) -> Result<i32, BatchError> {

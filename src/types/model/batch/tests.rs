@@ -3,6 +3,7 @@
 mod golden;
 mod hostile;
 mod round_trip;
+mod unreadable;
 
 use super::*;
 use crate::Timestamp;
@@ -27,7 +28,7 @@ fn text(bytes: &[u8]) -> Result<Vec<String>, BatchError> {
 /// Returns all records of a batch, omitting their keys and values.
 fn partial_records(bytes: &[u8]) -> Result<Vec<PartialRecord>, BatchError> {
     let mut partial_records = Vec::new();
-    for_each_partial_record(&Batch::first(bytes)?, LIMIT, |record| partial_records.push(record))?;
+    for_each_partial_record(&Batch::first(bytes)?, LIMIT, |record| partial_records.push(record)).outcome?;
     Ok(partial_records)
 }
 

@@ -33,7 +33,7 @@ use storage::log::LogAppendInfo;
 use wire::{Context, Handle, HandlerResponse, SequenceRange};
 
 use crate::node::Node;
-use crate::schema_registry::check_schemas;
+use crate::schema_registry::validate_with_schemas;
 use traffic::RequestTraffic;
 use transaction::VerifiedPartitions;
 
@@ -49,9 +49,11 @@ struct PreparedAppend {
 
 impl Handle<ProduceRequest> for Node {
     async fn handle(&self, context: &Context, request: ProduceRequest) -> HandlerResponse<ProduceResponse, FileSlice> {
-        let thread = Thread::for_batches(batches(&request));
+        let ratio = &*context.session().compression_ratio;
+        let thread = Thread::for_batches(batches(&request), ratio);
+        let validator = Validator::new(thread, context.knows_zstd(), ratio);
         // On either thread, the connection's next request waits for this request, so batches stay in order.
-        let producing = std::pin::pin!(self.produce(context, request, Validator::new(thread, context.knows_zstd())));
+        let producing = std::pin::pin!(self.produce(context, request, validator));
         match thread {
             Thread::Worker => producing.await,
             Thread::Own => cpu_bound_in(CpuQueue::Produce, producing).await,
@@ -64,7 +66,7 @@ impl Node {
         &self,
         context: &Context,
         request: ProduceRequest,
-        mut validator: Validator,
+        mut validator: Validator<'_>,
     ) -> HandlerResponse<ProduceResponse, FileSlice> {
         let acks = request.acks;
         let transactional = has_transactional(&request);
@@ -277,10 +279,12 @@ impl Node {
         context: &Context,
         partition: Arc<Partition>,
         records: &Bytes,
-        validator: &mut Validator,
+        validator: &mut Validator<'_>,
     ) -> Result<PreparedAppend, ProduceError> {
+        let mut validated_with_schemas = None;
         if !partition.rules.load().schemas.is_none() {
-            Box::pin(check_schemas(self.registry.as_deref(), &partition, records)).await?;
+            let checking = validate_with_schemas(self.registry.as_deref(), &partition, records, validator);
+            validated_with_schemas = Some(Box::pin(checking).await?);
         }
         if self.storms.producer_ids.is_tight() {
             Box::pin(self.storms.admit_batch(context, &partition, records)).await?;
@@ -296,7 +300,10 @@ impl Node {
                 "only the built-in schema registry writes to this topic: a second writer could give an id twice";
             return Err(ProduceError { message: Some(message.to_owned()), ..ErrorCode::InvalidTopicException.into() });
         }
-        let validation = validator.validate(&partition, records).await;
+        let validation = match validated_with_schemas {
+            Some(validation) => validation,
+            None => validator.validate(&partition, records).await,
+        };
         let turn = partition.write_turn().await.ok_or(ErrorCode::NotLeaderOrFollower)?;
         Ok(PreparedAppend { partition, validation, turn })
     }

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use super::*;
 
 /// Prepends a batch header that declares `codec` and `count` records. Does not compress `payload`.
-fn wrapped(codec: Compression, count: i32, payload: &[u8]) -> Vec<u8> {
+pub(super) fn wrapped(codec: Compression, count: i32, payload: &[u8]) -> Vec<u8> {
     let mut bytes = batch_of(Compression::None, &[b""])[..HEADER_LENGTH].to_vec();
     bytes[22] = codec as u8;
     bytes[57..61].copy_from_slice(&count.to_be_bytes());
@@ -121,7 +121,7 @@ fn decompression_bombs_stop_at_the_limit() {
         let record = [b"\x80\x80\x80\x08\0\0\0\x01\xe2\xff\xff\x07", &zeros[..]].concat();
         let bytes = wrapped(codec, 2, &compression::compress(codec, None, &record).unwrap());
         let expected = if codec == Compression::None { None } else { Some(BatchError::TooLarge(LIMIT)) };
-        let walked = for_each_partial_record(&Batch::first(&bytes).unwrap(), LIMIT, |_| {});
+        let walked = for_each_partial_record(&Batch::first(&bytes).unwrap(), LIMIT, |_| {}).outcome;
         assert!(walked == Err(BatchError::TooLarge(LIMIT)) || expected.is_none(), "{codec:?} {walked:?}");
     }
 }
@@ -169,6 +169,7 @@ fn a_zstd_window_above_8_mib_limits_the_decompressed_size() {
             encoder.finish().unwrap()
         };
         for_each_partial_record(&Batch::first(&wrapped(Compression::Zstd, 1, &compressed)).unwrap(), usize::MAX, |_| {})
+            .outcome
     };
     // The record declares a length of 2 GiB but is far shorter. So a read fails with `truncated`, unless it hits the
     // size limit first.

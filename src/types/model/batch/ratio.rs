@@ -1,0 +1,69 @@
+//! Estimates the size of a batch's records, which a compressed batch does not state, from a producer's earlier batches.
+
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+
+/// The unit of the stored ratio: 48 means that records are three times the size of their batch.
+const SIXTEENTHS: usize = 16;
+/// The ratio that is assumed until a producer has sent a large batch.
+const USUAL_RATIO: usize = 3;
+/// Batches with fewer bytes of records are ignored. They compress worse than large ones, and are quick in any case.
+const MIN_TELLING_BYTES: usize = 32 << 10;
+/// One batch lowers the ratio by at most this fraction of it.
+const FALL_DIVISOR: usize = 16;
+
+/// The compression ratio of one connection's recent batches.
+///
+/// The ratio rises at once and falls slowly, because the two errors differ in cost. If the estimate is too high, a
+/// batch changes threads without need. If it is too low, a batch is decompressed twice.
+///
+/// The ratio belongs to a connection and not to a partition. Otherwise one client whose batches inflate a thousandfold
+/// would make the small writes of all others look large, and they would queue behind that client.
+#[derive(Debug)]
+pub struct CompressionRatio(AtomicUsize);
+
+impl Default for CompressionRatio {
+    fn default() -> Self {
+        Self(AtomicUsize::new(USUAL_RATIO * SIXTEENTHS))
+    }
+}
+
+impl CompressionRatio {
+    /// Returns the expected size of the records in a compressed batch of `batch_bytes`.
+    pub fn expand(&self, batch_bytes: usize) -> usize {
+        batch_bytes.saturating_mul(self.0.load(Relaxed)) / SIXTEENTHS
+    }
+
+    /// Learns from a batch. `decompressed_bytes` is 0 if the batch is uncompressed, or was not read.
+    pub fn note(&self, batch_bytes: usize, decompressed_bytes: usize) {
+        if decompressed_bytes == 0 || decompressed_bytes.max(self.expand(batch_bytes)) < MIN_TELLING_BYTES {
+            return;
+        }
+        let seen = decompressed_bytes.saturating_mul(SIXTEENTHS).div_ceil(batch_bytes.max(1));
+        let before = self.0.load(Relaxed);
+        self.0.store(seen.max(before - before / FALL_DIVISOR), Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_ratio_rises_at_once_and_falls_slowly() {
+        let ratio = CompressionRatio::default();
+        ratio.note(10_000, 200_000);
+        assert_eq!(ratio.expand(1000), 20_000);
+        for _ in 0..100 {
+            ratio.note(200, 150);
+            ratio.note(500_000, 0);
+        }
+        assert_eq!(ratio.expand(1000), 20_000, "small and uncompressed batches should be ignored");
+        ratio.note(50_000, 100_000);
+        assert_eq!(ratio.expand(1000), 18_750);
+        for _ in 0..50 {
+            ratio.note(50_000, 100_000);
+        }
+        assert_eq!(ratio.expand(1000), 2000);
+    }
+}
