@@ -19,6 +19,7 @@ mod harness;
 mod health;
 mod hot_broker;
 mod idle;
+mod inflating;
 mod installation;
 mod kcat;
 mod kerberos;
