@@ -3,12 +3,15 @@
 
 mod aged;
 mod beside;
+mod cleaning;
+mod codecs;
 pub mod commits;
 pub mod compaction;
 mod compressing;
 mod connections;
 pub mod contender;
 mod crowd;
+mod encrypted;
 mod hung;
 mod idle;
 mod java_tools;
@@ -23,6 +26,7 @@ mod plan;
 mod replicated;
 mod run;
 mod settling;
+mod share_groups;
 mod sheet;
 mod sizing;
 mod small_batches;
@@ -33,6 +37,7 @@ mod sustained;
 mod three;
 mod throttled;
 pub mod throughput;
+mod transactions;
 mod wide;
 mod workloads;
 

@@ -11,13 +11,15 @@ use super::contender::Running;
 use super::latency::{self, BRISK, Pace};
 use super::plan::Plan;
 use super::settling::{self, Meter, Usage};
-use super::sheet::{A_QUARTER, GIB, Sheet, Unit};
+use super::sheet::{A_QUARTER, Aim, GIB, Sheet, Unit};
 use super::throughput;
 use crate::kit::Stopwatch;
 use crate::pause;
 use crate::raw::{Connection, admin};
 
 const COLD: &str = "cold";
+/// The rate of the reader. Without a limit, the faster broker would load the disk more, and its writes would pay for it.
+const COLD_BYTES_PER_SECOND: f64 = 100e6;
 /// The size of the writes that are synced one after the other.
 const WRITTEN_BACK: u64 = 128 << 20;
 
@@ -34,7 +36,8 @@ pub fn busy_disk(node: &Running, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
     settling::measure(plan, plan.short_window(), node.site.name, sheet, |sheet| {
         round(node, plan, &topics.next().unwrap_or_default(), "a cold reader", sheet, &|_| {
             forget_cached(&cold_folder)?;
-            Ok(throughput::consume(&address, COLD, 1, cold_bytes)?.1)
+            let mut reader = Connection::open(&address)?;
+            Ok(throughput::consume_over(&mut reader, COLD, &[0], cold_bytes, Some(COLD_BYTES_PER_SECOND))?.1)
         })
     })?;
     node.delete_topic(COLD)?;
@@ -65,23 +68,26 @@ fn round(
     let (histogram, moved) = std::thread::scope(|scope| {
         let working = scope.spawn(|| {
             pause::until(Stopwatch::start(), Duration::from_millis(latency::LEAD_IN_MS));
+            let watch = Stopwatch::start();
             let mut bytes = 0;
             while !is_over.load(Relaxed) {
                 bytes += work(topic)?;
             }
-            anyhow::Ok(bytes)
+            anyhow::Ok((bytes, watch.elapsed()))
         });
         let histogram = latency::measure(&node.address(), Pace { topic, ..BRISK }, plan.short_seconds());
         is_over.store(true, Relaxed);
         (histogram, working.join())
     });
     let histogram = histogram?;
-    let moved = moved.map_err(|_| anyhow!("the other work panicked"))??;
+    let (moved, took) = moved.map_err(|_| anyhow!("the other work panicked"))??;
     let usage = meter.read(moved as f64 / GIB)?;
     for (name, quantile) in [("p99", 0.99), ("p99.9", 0.999)] {
         let millis = latency::millis(&histogram, quantile);
         sheet.add(&format!("{name} beside {what}"), Unit::Milliseconds, A_QUARTER, node.site.name, millis);
     }
+    let rate = moved as f64 / 1e6 / took.as_secs_f64();
+    sheet.add(&format!("rate of {what}"), Unit::MegabytesPerSecond, Aim::None, node.site.name, rate);
     node.delete_topic(topic)?;
     Ok(usage)
 }

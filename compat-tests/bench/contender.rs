@@ -219,6 +219,28 @@ impl Running {
     }
 }
 
+/// Runs `measure` on a new node of each contender, one after the other.
+///
+/// # Errors
+/// A node does not start, or `measure` fails.
+pub fn on_new_nodes(
+    dir: &Path,
+    layout: &Layout,
+    contenders: &[Contender],
+    mut measure: impl FnMut(&Running) -> Result<()>,
+) -> Result<()> {
+    for contender in contenders {
+        eprintln!("  {}", contender.text());
+        let dir = dir.join(contender.text());
+        let node = Node::new(&dir, layout.clone().with("log.segment.delete.delay.ms", "0"))?;
+        let running = Site::on(*contender, &node)?.start()?;
+        measure(&running).with_context(|| contender.text())?;
+        drop(running);
+        std::fs::remove_dir_all(&dir)?;
+    }
+    Ok(())
+}
+
 /// Waits until a log directory has no files of a deleted topic.
 ///
 /// # Errors

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use super::contender::Running;
+use super::contender::{Contender, Running};
 use super::latency::{self, BRISK, Pace};
 use super::plan::Plan;
 use super::settling::{self, Meter, Usage};
@@ -63,6 +63,12 @@ pub fn transfer(
     sheet.add(&format!("{title}, CPU"), Unit::CpuSecondsPerGib, NOT_MORE, contender, usage.cost());
     sheet.add(&format!("{title}, CPU of the machine"), Unit::CpuSecondsPerGib, NOT_MORE, contender, machine);
     Ok(usage)
+}
+
+/// Adds the rate of the work in `usage`, for a second and for a second of the broker's CPU.
+pub fn add_rates(title: &str, usage: &Usage, contender: Contender, sheet: &mut Sheet) {
+    sheet.add(title, Unit::PerSecond, NOT_WORSE, contender, usage.work / usage.wall.as_secs_f64());
+    sheet.add(&format!("{title} for each second of CPU"), Unit::PerCpuSecond, NOT_WORSE, contender, 1.0 / usage.cost());
 }
 
 /// # Errors

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
+use super::load;
 use super::plan::Plan;
 use super::settling::{self, Meter};
-use super::sheet::{NOT_WORSE, Sheet, Unit};
+use super::sheet::Sheet;
 use super::three::Three;
 use crate::kit::{Stopwatch, stopwatch};
 use crate::raw::{Connection, admin, frames};
@@ -22,9 +23,7 @@ pub fn at_full_speed(cluster: &Three, _: &Path, plan: &Plan, sheet: &mut Sheet) 
         let meter = Meter::start(cluster.processes())?;
         let batches = cluster.each(&led, |address, partitions| produce(address, partitions, plan.short_window()))?;
         let usage = meter.read(batches.values().sum::<usize>() as f64)?;
-        let mut add = |title, unit, sample| sheet.add(title, unit, NOT_WORSE, cluster.name, sample);
-        add("small batches", Unit::PerSecond, usage.work / usage.wall.as_secs_f64());
-        add("small batches for each second of CPU", Unit::PerCpuSecond, 1.0 / usage.cost());
+        load::add_rates("small batches", &usage, cluster.name, sheet);
         Ok(usage)
     })?;
     admin::delete(&mut cluster.nodes.any()?, TOPIC)

@@ -1,7 +1,7 @@
 //! Maximum throughput of a broker. Produce requests are pre-encoded and five are in flight, so that the client is not
 //! the bottleneck.
 
-use std::sync::mpsc::sync_channel;
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -9,6 +9,7 @@ use bytes::Bytes;
 use seed::Dice;
 
 use crate::kit::{Stopwatch, stopwatch};
+use crate::pause;
 use crate::raw::{Connection, batch, frames, split_batches};
 
 /// Size of a record's value.
@@ -51,41 +52,40 @@ pub fn produce(address: &str, topic: &str, partitions: i32, bytes: u64) -> Resul
 pub fn produce_into(address: &str, topic: &str, partitions: &[i32], bytes: u64) -> Result<(Duration, u64)> {
     let records = if partitions.len() == 1 { 512 } else { 64 };
     let batch = filled(records)?;
-    let parts: Vec<(i32, &[u8])> = partitions.iter().map(|n| (*n, batch.as_slice())).collect();
-    let mut frame = frames::produce(topic, -1, &parts)?;
-    let payload = (batch.len() * parts.len()) as u64;
+    let payload = (batch.len() * partitions.len()) as u64;
     let requests = bytes.div_ceil(payload);
-    let mut sender = Connection::open(address)?;
-    let mut receiver = sender.try_clone()?;
-    let (take_slot, free_slot) = sync_channel::<()>(IN_FLIGHT);
+    let took = repeat(&mut Connection::open(address)?, topic, partitions, &batch, requests)?;
+    Ok((took, requests * payload))
+}
+
+/// Sends requests that each have `batch` for all `partitions`, and returns the duration.
+///
+/// # Errors
+/// The same as for [`produce`].
+pub fn repeat(
+    connection: &mut Connection,
+    topic: &str,
+    partitions: &[i32],
+    batch: &[u8],
+    requests: u64,
+) -> Result<Duration> {
+    let parts: Vec<(i32, &[u8])> = partitions.iter().map(|n| (*n, batch)).collect();
+    let mut frame = frames::produce(topic, -1, &parts)?;
+    let mut in_flight = VecDeque::new();
+    let mut sent = 0;
     let watch = Stopwatch::start();
-    std::thread::scope(|scope| {
-        let receiving = scope.spawn(move || -> Result<()> {
-            let result = (|| {
-                for expected in 0..requests {
-                    let (id, parts) = frames::decode_produce(receiver.receive()?)?;
-                    ensure!(i64::from(id) == i64::try_from(expected)?, "responses arrived out of order");
-                    for (partition, code, _) in parts {
-                        ensure!(code == 0, "Produce returned error {code} for partition {partition}");
-                    }
-                    free_slot.recv().context("the sender is gone")?;
-                }
-                Ok(())
-            })();
-            if result.is_err() {
-                receiver.close();
-            }
-            result
-        });
-        for _ in 0..requests {
-            if take_slot.send(()).is_err() || sender.send(&mut frame).is_err() {
-                break;
-            }
+    loop {
+        while sent < requests && in_flight.len() < IN_FLIGHT {
+            in_flight.push_back(connection.send(&mut frame)?);
+            sent += 1;
         }
-        drop(take_slot);
-        receiving.join().unwrap_or_else(|_| anyhow::bail!("the receiver panicked"))
-    })?;
-    Ok((watch.elapsed(), requests * payload))
+        let Some(expected) = in_flight.pop_front() else { return Ok(watch.elapsed()) };
+        let (id, parts) = frames::decode_produce(connection.receive()?)?;
+        ensure!(id == expected, "responses arrived out of order");
+        for (partition, code, _) in parts {
+            ensure!(code == 0, "Produce returned error {code} for partition {partition}");
+        }
+    }
 }
 
 /// Consumes at least `bytes` bytes from offset 0, one request at a time. Returns the duration and the bytes consumed.
@@ -101,7 +101,20 @@ pub fn consume(address: &str, topic: &str, partitions: i32, bytes: u64) -> Resul
 /// # Errors
 /// The same as for [`consume`].
 pub fn consume_from(address: &str, topic: &str, partitions: &[i32], bytes: u64) -> Result<(Duration, u64)> {
-    let mut connection = Connection::open(address)?;
+    consume_over(&mut Connection::open(address)?, topic, partitions, bytes, None)
+}
+
+/// Like [`consume_from`], on a given connection. `bytes_per_second` limits the average rate.
+///
+/// # Errors
+/// The same as for [`consume`].
+pub fn consume_over(
+    connection: &mut Connection,
+    topic: &str,
+    partitions: &[i32],
+    bytes: u64,
+    bytes_per_second: Option<f64>,
+) -> Result<(Duration, u64)> {
     let mut next: Vec<(i32, i64)> = partitions.iter().map(|n| (*n, 0)).collect();
     let (mut total, mut buffer) = (0, Vec::new());
     let watch = Stopwatch::start();
@@ -121,6 +134,9 @@ pub fn consume_from(address: &str, topic: &str, partitions: &[i32], bytes: u64) 
         ensure!(total > before, "no records at {next:?} after {total} of {bytes} bytes");
         // Nothing else refers to the response any more, so reuse its buffer for the next one.
         buffer = response.try_into_mut().map(Vec::from).unwrap_or_default();
+        if let Some(rate) = bytes_per_second {
+            pause::until(watch, Duration::from_secs_f64(total as f64 / rate));
+        }
     }
     Ok((watch.elapsed(), total))
 }

@@ -9,8 +9,9 @@ use super::plan::Plan;
 use super::sheet::Sheet;
 use super::three::Three;
 use super::{
-    aged, beside, connections, crowd, hung, idle, java_tools, large_host, load, mirror, neighbours, replicated, sizing,
-    small_batches, stall, start, steady, sustained, throttled, wide,
+    aged, beside, cleaning, codecs, connections, crowd, encrypted, hung, idle, java_tools, large_host, load, mirror,
+    neighbours, replicated, share_groups, sizing, small_batches, stall, start, steady, sustained, throttled,
+    transactions, wide,
 };
 
 pub struct Workload {
@@ -32,7 +33,7 @@ pub enum Brokers {
     Own(fn(&Path, &Plan, &[Contender], &mut Sheet) -> Result<()>),
 }
 
-pub static ALL: [Workload; 25] = [
+pub static ALL: [Workload; 30] = [
     Workload {
         name: "steady-plain",
         minutes: 7,
@@ -108,7 +109,7 @@ pub static ALL: [Workload; 25] = [
         name: "beside",
         minutes: 5,
         brokers: Brokers::Node(beside::busy_disk),
-        about: "The writes of `latency`, while another client reads from the disk, or floods it with writes.",
+        about: "The writes of `latency`, while another client reads 100 MB/s from the disk, or floods it with writes.",
     },
     Workload {
         name: "throttled",
@@ -123,6 +124,41 @@ pub static ALL: [Workload; 25] = [
         about: "The writes of `load`, until they are on the disk, with only 1 GiB left for the page cache. In a\n\
                 virtual machine, the first use of a page can cost more than all else in an append. Only this\n\
                 workload is free of that.",
+    },
+    Workload {
+        name: "codecs",
+        minutes: 11,
+        brokers: Brokers::Node(codecs::at_full_speed),
+        about: "A client writes compressed batches of JSON records to four partitions on one node, with acks=all and\n\
+                five requests in flight. A batch's size is that after compression. MB and GiB are those before it.",
+    },
+    Workload {
+        name: "transactions",
+        minutes: 5,
+        brokers: Brokers::Node(transactions::at_full_speed),
+        about: "16 producers commit transactions on one node, as fast as they can. Each transaction writes 1 KiB to two\n\
+                partitions, with transaction version 2. Nobody reads.",
+    },
+    Workload {
+        name: "share-groups",
+        minutes: 4,
+        brokers: Brokers::Node(share_groups::at_full_speed),
+        about: "A new share group works off a backlog of records of 100 bytes on one node. Each of its four members has\n\
+                one partition, fetches 500 records at a time, and accepts them with its next fetch.",
+    },
+    Workload {
+        name: "tls",
+        minutes: 5,
+        brokers: Brokers::Own(encrypted::rounds),
+        about: "The writes and reads of `load` on a new node, over TLS 1.3 with AES-256-GCM.",
+    },
+    Workload {
+        name: "compaction",
+        minutes: 5,
+        brokers: Brokers::Own(cleaning::rounds),
+        about: "A new node compacts one segment with four million uncompressed records of 100 bytes. Their keys are\n\
+                random, and about half of the records remain. The time runs from the change of `cleanup.policy` until\n\
+                the segment is replaced.",
     },
     Workload {
         name: "neighbours",

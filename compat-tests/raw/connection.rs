@@ -2,12 +2,17 @@
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream, ToSocketAddrs};
+use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::{RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, Request, StrBytes};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use rustls::{ClientConfig, ClientConnection, RootCertStore};
 use wire::ApiKey;
 
 use super::frames::CORRELATION_AT;
@@ -21,6 +26,7 @@ const MAX_RESPONSE: usize = 256 << 20;
 #[derive(Debug)]
 pub struct Connection {
     stream: TcpStream,
+    tls: Option<Box<ClientConnection>>,
     next: i32,
 }
 
@@ -63,15 +69,31 @@ impl Connection {
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(timeout))?;
         stream.set_write_timeout(Some(timeout))?;
-        Ok(Self { stream, next: 0 })
+        Ok(Self { stream, tls: None, next: 0 })
+    }
+
+    /// Connects with TLS to a broker that has a certificate for `localhost`, issued by `authority`.
+    ///
+    /// # Errors
+    /// The authority's file cannot be read, or the broker does not accept the connection.
+    pub fn open_with_tls(address: &str, authority: &Path) -> Result<Self> {
+        let mut roots = RootCertStore::empty();
+        roots.add(CertificateDer::from_pem_slice(&std::fs::read(authority)?)?)?;
+        let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .with_safe_default_protocol_versions()?
+            .with_root_certificates(roots)
+            .with_no_client_auth();
+        let tls = ClientConnection::new(Arc::new(config), "localhost".try_into()?)?;
+        Ok(Self { tls: Some(Box::new(tls)), ..Self::open(address)? })
     }
 
     /// Returns a second handle to the connection, so that one thread can send while another receives.
     ///
     /// # Errors
-    /// No file descriptor is left.
+    /// No file descriptor is left, or the connection has TLS.
     pub fn try_clone(&self) -> Result<Self> {
-        Ok(Self { stream: self.stream.try_clone()?, next: self.next })
+        ensure!(self.tls.is_none(), "a connection with TLS cannot be cloned");
+        Ok(Self { stream: self.stream.try_clone()?, tls: None, next: self.next })
     }
 
     /// Sends a request and waits for its response.
@@ -119,7 +141,10 @@ impl Connection {
     /// # Errors
     /// The connection is closed.
     pub fn send_unchanged(&mut self, frame: &[u8]) -> Result<()> {
-        self.stream.write_all(frame).context("sending")
+        let Some(tls) = &mut self.tls else { return self.stream.write_all(frame).context("sending") };
+        let mut stream = rustls::Stream::new(&mut **tls, &mut self.stream);
+        stream.write_all(frame).context("sending")?;
+        stream.flush().context("sending")
     }
 
     /// Receives the next response, without its length prefix.
@@ -138,13 +163,21 @@ impl Connection {
     /// The same as for [`Connection::receive`].
     pub fn receive_into(&mut self, buffer: &mut Vec<u8>) -> Result<()> {
         let mut length = [0; 4];
-        self.stream.read_exact(&mut length).context("receiving")?;
+        self.read_exact(&mut length)?;
         let length = usize::try_from(i32::from_be_bytes(length)).context("the response length is negative")?;
         if length > MAX_RESPONSE {
             bail!("a response of {length} bytes is too large");
         }
         buffer.resize(length, 0);
-        self.stream.read_exact(buffer).context("receiving")
+        self.read_exact(buffer)
+    }
+
+    fn read_exact(&mut self, buffer: &mut [u8]) -> Result<()> {
+        let read = match &mut self.tls {
+            Some(tls) => rustls::Stream::new(&mut **tls, &mut self.stream).read_exact(buffer),
+            None => self.stream.read_exact(buffer),
+        };
+        read.context("receiving")
     }
 
     /// Closes the connection, for all clones of it.

@@ -13,7 +13,8 @@ use super::{Connection, admin};
 use crate::kit::Stopwatch;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-const ACCEPT: i8 = 1;
+/// The type of an acknowledgement that accepts a record.
+pub const ACCEPT: i8 = 1;
 /// The resource type of groups in requests about configs.
 const GROUP: i8 = 32;
 

@@ -272,7 +272,11 @@ impl TransactionalProducer {
     }
 }
 
-fn retry(api: &str, mut send: impl FnMut() -> Result<i16>) -> Result<()> {
+/// Calls `send` until the error code that it returns is 0.
+///
+/// # Errors
+/// The code is one that producers do not retry, or the time limit is over.
+pub fn retry(api: &str, mut send: impl FnMut() -> Result<i16>) -> Result<()> {
     wait::until(TIMEOUT, || {
         let code = send()?;
         ensure!(code == 0 || RETRIED.contains(&code), "{api} returned error {code}");
