@@ -18,7 +18,7 @@ use crate::pause;
 use crate::raw::{Connection, admin};
 
 const COLD: &str = "cold";
-/// The rate of the reader. Without a limit, the faster broker would load the disk more, and its writes would pay for it.
+/// The rate of the reader. Without a limit, the faster broker would load the disk more, and so delay its own writes.
 const COLD_BYTES_PER_SECOND: f64 = 100e6;
 /// The size of the writes that are synced one after the other.
 const WRITTEN_BACK: u64 = 128 << 20;

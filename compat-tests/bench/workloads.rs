@@ -136,15 +136,15 @@ pub static ALL: [Workload; 30] = [
         name: "transactions",
         minutes: 5,
         brokers: Brokers::Node(transactions::at_full_speed),
-        about: "16 producers commit transactions on one node, as fast as they can. Each transaction writes 1 KiB to two\n\
-                partitions, with transaction version 2. Nobody reads.",
+        about: "16 producers commit transactions on one node, as fast as they can. Each transaction writes 1 KiB to\n\
+                two partitions, with transaction version 2. Nobody reads.",
     },
     Workload {
         name: "share-groups",
         minutes: 4,
         brokers: Brokers::Node(share_groups::at_full_speed),
-        about: "A new share group works off a backlog of records of 100 bytes on one node. Each of its four members has\n\
-                one partition, fetches 500 records at a time, and accepts them with its next fetch.",
+        about: "A new share group works off a backlog of records of 100 bytes on one node. Each of its four members\n\
+                has one partition, fetches 500 records at a time, and accepts them with its next fetch.",
     },
     Workload {
         name: "tls",

@@ -50,8 +50,8 @@ fn expected_time(bytes: &[u8], ratio: &CompressionRatio) -> Duration {
     Duration::from_nanos((size as u64).saturating_mul(nanos_per_kilobyte) / 1_000 + records * NANOS_PER_RECORD)
 }
 
-/// Returns how many bytes `thread` may decompress to validate a client's batch, before it has to give up. Returns `None`
-/// if the batch is expected to be too much work, so that `thread` should not even begin.
+/// Returns how many bytes `thread` may decompress to validate a client's batch, before it has to give up. Returns
+/// `None` if the batch is expected to be too much work, so that `thread` should not even begin.
 pub fn quick_limit(bytes: &[u8], rules: &Rules, thread: Thread, ratio: &CompressionRatio) -> Option<usize> {
     let source = Batch::first(bytes).and_then(|batch| batch.compression()).unwrap_or(Compression::None);
     let mut limit = match rules.compression {

@@ -1,7 +1,7 @@
 //! The last offset of each key, in a table of fixed size (`SkimpyOffsetMap`).
 //!
-//! The table is far larger than the processor's caches, so nearly every probe has to wait for memory. Keys are therefore
-//! stored and looked up in groups: a processor can wait for the slots of many keys at the same time.
+//! The table is far larger than the processor's caches, so nearly every probe has to wait for memory. Keys are
+//! therefore stored and looked up in groups: a processor can wait for the slots of many keys at the same time.
 
 use model::Offset;
 use siphasher::sip128::SipHasher24;

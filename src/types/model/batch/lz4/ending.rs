@@ -1,6 +1,6 @@
 //! Checks how an lz4 block ends. The format demands that the last match is followed by at least 5 literals, and begins
-//! at least 12 bytes before the end of the decoder's buffer. The C library that consumers use relies on that, and refuses
-//! other blocks. lz4_flex reads them.
+//! at least 12 bytes before the end of the decoder's buffer. The C library that consumers use relies on that, and
+//! refuses other blocks. lz4_flex reads them.
 //!
 //! A block is a list of sequences. A sequence has a token with two lengths, then literals, the offset of a match, and
 //! the rest of a long match's length. The last sequence has no match.
