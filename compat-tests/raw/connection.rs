@@ -76,6 +76,7 @@ impl Connection {
     ///
     /// # Errors
     /// The authority's file cannot be read, or the broker does not accept the connection.
+    #[expect(deprecated, reason = "the node uses ring too, and the tests need no post-quantum key exchange")]
     pub fn open_with_tls(address: &str, authority: &Path) -> Result<Self> {
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_slice(&std::fs::read(authority)?)?)?;

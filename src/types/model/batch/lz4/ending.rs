@@ -1,26 +1,18 @@
-//! Checks how an lz4 block ends. The format demands that the last match is followed by at least 5 literals, and begins
-//! at least 12 bytes before the end of the decoder's buffer. The C library that consumers use relies on that, and
-//! refuses other blocks. lz4_flex reads them.
+//! Checks how an lz4 block ends. The format demands that the last match is followed by at least 5 literals. The C
+//! library that consumers use relies on that, and refuses other blocks. lz4_flex reads them.
 //!
 //! A block is a list of sequences. A sequence has a token with two lengths, then literals, the offset of a match, and
 //! the rest of a long match's length. The last sequence has no match.
 
 const MIN_LAST_LITERALS: usize = 5;
-const MIN_ROOM_AFTER_MATCH_START: usize = 12;
 const MIN_MATCH: usize = 4;
 
-/// Returns true if consumers refuse `block`, which lz4_flex has decompressed to `out`. `block_max` is the block size of
-/// the frame.
-pub(super) fn is_too_short(block: &[u8], out: &[u8], block_max: usize) -> bool {
+/// Returns true if too few literals follow the last match of `block`, which lz4_flex has decompressed to `out`.
+pub(super) fn is_too_short(block: &[u8], out: &[u8]) -> bool {
     // Walking through all sequences would add much to the cost of each block. The last bytes nearly always show that
-    // the last sequence has enough literals for both rules.
-    let mut too_few = 0..MIN_ROOM_AFTER_MATCH_START - MIN_MATCH;
-    if !too_few.any(|literals| may_end_with(literals, block, out)) {
-        return false;
-    }
-    let Some((match_len, literals)) = last_match_and_literals(block) else { return false };
-    let match_start = out.len().saturating_sub(match_len + literals);
-    literals < MIN_LAST_LITERALS || match_start + MIN_ROOM_AFTER_MATCH_START > block_max
+    // the walk is not needed.
+    let is_suspect = (0..MIN_LAST_LITERALS).any(|literals| may_end_with(literals, block, out));
+    is_suspect && literals_after_last_match(block).is_some_and(|literals| literals < MIN_LAST_LITERALS)
 }
 
 /// Returns false if it is certain that the block does not end with a match and then this number of literals.
@@ -40,18 +32,19 @@ fn may_end_with(literals: usize, block: &[u8], out: &[u8]) -> bool {
     })
 }
 
-/// Returns the length of the last match and the number of literals after it, or `None` if the block has no match.
-fn last_match_and_literals(mut rest: &[u8]) -> Option<(usize, usize)> {
-    let mut match_len = None;
+/// Returns the number of literals after the last match, or `None` if the block has no match.
+fn literals_after_last_match(mut rest: &[u8]) -> Option<usize> {
+    let mut has_match = false;
     loop {
         let token = *rest.split_off_first()?;
         let literals = read_length(token >> 4, &mut rest)?;
         if rest.len() == literals {
-            return Some((match_len?, literals));
+            return if has_match { Some(literals) } else { None };
         }
-        // Skip the literals, and the two bytes of the match's offset.
+        // Skip the literals, the two bytes of the match's offset, and the match's length.
         rest = rest.get(literals + 2..)?;
-        match_len = Some(MIN_MATCH + read_length(token & 15, &mut rest)?);
+        read_length(token & 15, &mut rest)?;
+        has_match = true;
     }
 }
 
@@ -72,7 +65,7 @@ mod tests {
     use super::*;
 
     /// Returns whether a block is refused that has three literals, a match, and then `literals` more.
-    fn is_refused(match_len: usize, literals: usize, room: usize) -> bool {
+    fn is_refused(match_len: usize, literals: usize) -> bool {
         let mut block = vec![0x30 | (match_len - MIN_MATCH).min(15) as u8, 1, 2, 3, 2, 0];
         if let Some(more) = match_len.checked_sub(MIN_MATCH + 15) {
             block.extend(vec![255; more / 255]);
@@ -82,16 +75,14 @@ mod tests {
         block.extend(vec![0; literals]);
         let mut out = vec![0; 3 + match_len + literals];
         assert_eq!(lz4_flex::block::decompress_into(&block, &mut out).unwrap(), out.len());
-        is_too_short(&block, &out, out.len() + room)
+        is_too_short(&block, &out)
     }
 
     #[test]
-    fn the_last_match_must_leave_room() {
+    fn five_literals_must_follow_the_last_match() {
         for match_len in [4, 6, 18, 19, 200, 274, 1000] {
             for literals in 0..14 {
-                assert_eq!(is_refused(match_len, literals, 100), literals < 5, "{match_len} {literals}");
-                let is_late = match_len + literals < 12;
-                assert_eq!(is_refused(match_len, literals, 0), literals < 5 || is_late, "{match_len} {literals}");
+                assert_eq!(is_refused(match_len, literals), literals < 5, "{match_len} {literals}");
             }
         }
     }
@@ -101,7 +92,7 @@ mod tests {
         let text = Vec::from_iter((0..400u32).map(|n| (n * n / 50 % 3) as u8));
         for length in 0..text.len() {
             let out = &text[..length];
-            assert!(!is_too_short(&lz4_flex::block::compress(out), out, length), "{length} bytes");
+            assert!(!is_too_short(&lz4_flex::block::compress(out), out), "{length} bytes");
         }
     }
 }
