@@ -134,13 +134,21 @@ fn put_nullable(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
     }
 }
 
+/// Compresses with another library than Ottla's. The recorded responses have the sizes of logs, so these bytes must not
+/// change when Ottla's library does.
+pub fn gzip_member(bytes: &[u8]) -> Vec<u8> {
+    let mut crc = flate2::Crc::new();
+    crc.update(bytes);
+    let mut member = vec![0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
+    member.extend(miniz_oxide::deflate::compress_to_vec(bytes, 6));
+    member.extend(crc.sum().to_le_bytes());
+    member.extend(crc.amount().to_le_bytes());
+    member
+}
+
 fn compress(codec: i16, bytes: Vec<u8>) -> Result<Vec<u8>> {
     Ok(match codec {
-        1 => {
-            let mut out = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
-            out.write_all(&bytes)?;
-            out.finish()?
-        }
+        1 => gzip_member(&bytes),
         2 => {
             let block = snap::raw::Encoder::new().compress_vec(&bytes)?;
             let mut out = b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01".to_vec();

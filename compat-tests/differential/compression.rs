@@ -4,10 +4,9 @@
 use std::io::Write;
 
 use anyhow::{Context, Result};
-use flate2::{Compression, write::GzEncoder};
 use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
 
-use super::batches::draft;
+use super::batches::{draft, gzip_member};
 use super::client::Client;
 use super::requests::{produce, topic};
 use crate::raw::batch::{HEADER, batch_with_payload};
@@ -21,7 +20,7 @@ pub fn run(client: &mut Client) -> Result<()> {
     let batch = draft(&[TIME, TIME, TIME]).bytes()?;
     let records = batch.get(HEADER..).unwrap_or_default();
     let codecs = [
-        (1, "gzip", gzip(records)?),
+        (1, "gzip", gzip(records)),
         (2, "snappy", snappy(records)?),
         (3, "lz4", lz4(records)?),
         (4, "zstd", zstd(records)?),
@@ -44,26 +43,21 @@ fn cut(stream: &[u8], by: usize) -> Vec<u8> {
     stream.get(..stream.len().saturating_sub(by)).unwrap_or_default().to_vec()
 }
 
-fn gzip(records: &[u8]) -> Result<Streams> {
-    let member = |bytes: &[u8]| -> Result<Vec<u8>> {
-        let mut out = GzEncoder::new(Vec::new(), Compression::default());
-        out.write_all(bytes)?;
-        Ok(out.finish()?)
-    };
-    let (whole, (first, second)) = (member(records)?, records.split_at(records.len() / 2));
+fn gzip(records: &[u8]) -> Streams {
+    let (whole, (first, second)) = (gzip_member(records), records.split_at(records.len() / 2));
     let mut wrong = whole.clone();
     let crc = wrong.len() - 8;
     wrong.iter_mut().skip(crc).take(1).for_each(|byte| *byte ^= 1);
-    Ok(vec![
+    vec![
         ("default settings", whole.clone()),
         ("bytes after its end", [&whole[..], b"more"].concat()),
         ("many bytes after its end", [&whole[..], &[7; 100]].concat()),
-        ("two members", [member(first)?, member(second)?].concat()),
-        ("a trailing empty member", [whole.clone(), member(b"")?].concat()),
+        ("two members", [gzip_member(first), gzip_member(second)].concat()),
+        ("a trailing empty member", [whole.clone(), gzip_member(b"")].concat()),
         ("a wrong checksum", wrong),
         ("no trailer", cut(&whole, 8)),
         ("an incomplete trailer", cut(&whole, 2)),
-    ])
+    ]
 }
 
 fn snappy(records: &[u8]) -> Result<Streams> {
