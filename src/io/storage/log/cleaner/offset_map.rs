@@ -41,6 +41,8 @@ impl OffsetMap {
         let slots = (memory / ENTRY).max(1);
         let max_entries = ((slots as f64 * load_factor) as u64).clamp(1, slots);
         let slots = if keys < max_entries { ((keys as f64 / load_factor) as u64 + 1).min(slots) } else { slots };
+        // `keys` may be too low, because a producer can give several records the same offset.
+        let max_entries = max_entries.min(slots);
         let slots = vec![[0; 3]; usize::try_from(slots).unwrap_or(usize::MAX)];
         Self {
             secret,
@@ -249,6 +251,13 @@ mod tests {
             assert_eq!((0..capacity).filter(|n| map.get(&key(*n)) == Some(Offset(5))).count() as u64, capacity);
             assert_eq!(map.get(&key(1 << 30)), None, "an unknown key should not be found, even in a full table");
         }
+    }
+
+    #[test]
+    fn a_map_that_gets_more_keys_than_expected_fills_up() {
+        let mut map = OffsetMap::new(1 << 20, 0.9, 5, [0; 16]);
+        let stored = (0..20).take_while(|n| map.put(&key(*n), Offset(19))).count();
+        assert_eq!(stored, map.slots.len());
     }
 
     #[test]
