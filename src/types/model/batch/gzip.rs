@@ -1,6 +1,6 @@
 //! Decompresses gzip as Java does (`GZIPInputStream`): concatenated gzip streams ("members") are all read, and bytes
-//! after the last one are ignored. The headers are parsed here, because flate2 refuses some that Java accepts: those
-//! with reserved flags, or with a very long name.
+//! after the last one are ignored. A producer's member is refused if its header has reserved flags or a very long name.
+//! Java accepts such a header, but librdkafka and earlier releases of Ottla cannot read the batch.
 
 use std::io::{self, Read};
 
@@ -15,7 +15,7 @@ const HAS_EXTRA: u8 = 4;
 const HAS_NAME: u8 = 8;
 const HAS_COMMENT: u8 = 16;
 const RESERVED_FLAGS: u8 = 0xe0;
-/// The longest name or comment that flate2 accepts.
+/// The longest name or comment that Ottla 0.5.0 and earlier can read.
 const MAX_USUAL_TEXT: usize = 65_535;
 
 /// What a stored member finds if it refers to bytes before its own start.
@@ -38,12 +38,23 @@ pub(super) struct Reader<'a> {
 enum Position {
     Start,
     InMember,
+    /// The member's data has ended. Its trailer is checked only by the next read, so that an invalid record among the
+    /// last bytes is reported before a wrong checksum, as in Kafka.
+    AtTrailer,
     End,
 }
 
 impl<'a> Reader<'a> {
     pub(super) fn new(bytes: &'a [u8], provenance: Provenance) -> Self {
         Self { rest: bytes, provenance, position: Position::Start, inflater: Decompress::new(false), crc: Crc::new() }
+    }
+
+    fn begin_first_member(&mut self) -> io::Result<()> {
+        let header = Header::read(self.rest).ok_or(io::ErrorKind::InvalidData)?;
+        if header.is_unusual && self.provenance == Provenance::Producer {
+            return Err(io::ErrorKind::InvalidData.into());
+        }
+        self.begin_member(header.body)
     }
 
     fn begin_member(&mut self, body: &'a [u8]) -> io::Result<()> {
@@ -65,7 +76,7 @@ impl<'a> Reader<'a> {
         self.rest = self.rest.get(read..).unwrap_or_default();
         self.crc.update(out.get(..written).unwrap_or_default());
         if status == Status::StreamEnd {
-            self.end_member()?;
+            self.position = Position::AtTrailer;
         } else if read == 0 && written == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
@@ -101,9 +112,8 @@ impl Read for Reader<'_> {
         let mut written = 0;
         while written == 0 && !out.is_empty() {
             match self.position {
-                Position::Start => {
-                    self.begin_member(Header::read(self.rest).ok_or(io::ErrorKind::InvalidData)?.body)?
-                }
+                Position::Start => self.begin_first_member()?,
+                Position::AtTrailer => self.end_member()?,
                 Position::InMember => written = self.inflate(out)?,
                 Position::End => break,
             }
@@ -206,8 +216,11 @@ mod tests {
         let mut crc = Crc::new();
         crc.update(&full);
         full.extend((crc.sum() as u16).to_le_bytes());
-        for valid in [header(0xe0, b""), header(HAS_NAME, &long_name), full.clone()] {
-            assert_eq!(read(&[&valid, body].concat()).as_deref(), Some("one"));
+        assert_eq!(read(&[&full, body].concat()).as_deref(), Some("one"));
+        for unusual in [header(0xe0, b""), header(HAS_NAME, &long_name)] {
+            let bytes = [&unusual, body].concat();
+            assert_eq!(read(&bytes), None, "a producer's unusual header should be refused");
+            assert_eq!(io::read_to_string(Reader::new(&bytes, Provenance::Log)).unwrap(), "one");
         }
         full[4] ^= 1;
         assert_eq!(read(&[&full, body].concat()), None, "a wrong header checksum should be rejected");

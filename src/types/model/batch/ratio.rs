@@ -7,8 +7,11 @@ use std::sync::atomic::Ordering::Relaxed;
 const SIXTEENTHS: usize = 16;
 /// The ratio that is assumed until a producer has sent a large batch.
 const USUAL_RATIO: usize = 3;
-/// Batches with fewer bytes of records are ignored. They compress worse than large ones, and are quick in any case.
+/// Batches with fewer bytes of records do not raise the ratio, because they are quick in any case.
 const MIN_TELLING_BYTES: usize = 32 << 10;
+/// Batches with a lower estimate do not lower the ratio. Small batches compress worse than large ones, and an estimate
+/// this low makes no batch wait.
+const MAX_HARMLESS_ESTIMATE: usize = 4 << 10;
 /// One batch lowers the ratio by at most this fraction of it.
 const FALL_DIVISOR: usize = 16;
 
@@ -36,7 +39,16 @@ impl CompressionRatio {
 
     /// Learns from a batch. `decompressed_bytes` is 0 if the batch is uncompressed, or was not read.
     pub fn note(&self, batch_bytes: usize, decompressed_bytes: usize) {
-        if decompressed_bytes == 0 || decompressed_bytes.max(self.expand(batch_bytes)) < MIN_TELLING_BYTES {
+        if decompressed_bytes == 0 {
+            return;
+        }
+        let estimate = self.expand(batch_bytes);
+        let is_telling = if decompressed_bytes >= estimate {
+            decompressed_bytes >= MIN_TELLING_BYTES
+        } else {
+            estimate >= MAX_HARMLESS_ESTIMATE
+        };
+        if !is_telling {
             return;
         }
         let seen = decompressed_bytes.saturating_mul(SIXTEENTHS).div_ceil(batch_bytes.max(1));
@@ -65,5 +77,15 @@ mod tests {
             ratio.note(50_000, 100_000);
         }
         assert_eq!(ratio.expand(1000), 2000);
+    }
+
+    #[test]
+    fn small_batches_stop_looking_large_after_one_that_inflated_a_thousandfold() {
+        let ratio = CompressionRatio::default();
+        ratio.note(1000, 1_000_000);
+        for _ in 0..100 {
+            ratio.note(300, 400);
+        }
+        assert!(ratio.expand(300) < MAX_HARMLESS_ESTIMATE);
     }
 }
