@@ -44,9 +44,10 @@ def last_release(kubelet: Kubelet) -> None:
     traffic.finish()
     release.uninstall()
 
-    # An image of that release cannot take a password from a variable.
+    # An image of that release cannot take a password from a variable, and may have any tag.
     users = ["--set=tls.secret=tls,scram.enabled=true", "--set=scram.users[0].name=a,scram.users[0].secret=a"]
-    for image, option in [(IMAGE, "--password-env="), ("--set=image=registry.invalid/ottla:0.5.0", "--password=")]:
+    old = [(f"--set=image=registry.invalid/ottla{tag}", "--password=") for tag in [":0.5.0", ":latest", "@sha256:00"]]
+    for image, option in [(IMAGE, "--password-env="), *old]:
         expect(f"{option} with {image}", option in helm("template", "ottla", CHART, image, *users), True)
 
 

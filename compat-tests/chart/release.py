@@ -9,7 +9,7 @@ from pod import Pod
 from support import Json, expect, run, wait
 
 CHART = Path(__file__).resolve().parents[2] / "docker/chart"
-IMAGE = "--set=image=registry.invalid/ottla:check"
+IMAGE = "--set=image=registry.invalid/ottla:9.0.0-check"
 # The check's DNS has no cache, so most scenarios save the time.
 NO_DELAY = "--set=brokers.readinessDelaySeconds=0"
 

@@ -113,7 +113,7 @@ def dedicated(kubelet: Kubelet) -> None:
     traffic = Traffic(release, {})
     traffic.expect_progress()
     expectations.survives_kill(release, traffic, release.admin("cluster", "quorum")["leader"])
-    expectations.rolls(release, traffic, lambda: release.apply("--set=image=registry.invalid/ottla:next"))
+    expectations.rolls(release, traffic, lambda: release.apply("--set=image=registry.invalid/ottla:9.0.0-next"))
     traffic.finish()
     release.uninstall()
 
