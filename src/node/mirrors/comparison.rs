@@ -38,6 +38,9 @@ use crate::{Mirror, RETRY_PAUSE};
 const READ_BYTES: usize = 4 << 20;
 /// How long to wait for one replica to become ready for a removal, before moving on to the other replicas.
 const PATIENCE: Duration = Duration::from_secs(30);
+/// A comparison fails if the source's quota lets no response through for this long. A batch that is larger than the
+/// quota allows is never sent, and the other replicas must get their turn.
+const MAX_THROTTLED_MS: u64 = 30_000;
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Why a comparison has ended early. It is tried again.
@@ -65,6 +68,8 @@ enum ComparisonError {
         "the source no longer has offset {0}; if a rule protects the copy, it keeps that until its own retention ends"
     )]
     Deleted(Offset),
+    #[error("the source's quota withholds the batch at offset {0}; raise the mirror's consumer_byte_rate there")]
+    Withheld(Offset),
 }
 
 pub async fn run(mirror: Mirror) {
@@ -270,10 +275,13 @@ impl SourceLog {
 
     async fn read_from(&mut self, offset: Offset, comparison: &mut Comparison) -> Result<(), ComparisonError> {
         let wanted = [(&self.route, offset, READ_BYTES)];
-        // A quota only slows the comparison down: ask again for as long as the source withholds the records.
+        let asked_at = monotonic();
         let mut answers = loop {
             if let Some(answers) = self.topics.read(&mut self.connection, &wanted, &self.pace).await? {
                 break answers;
+            }
+            if asked_at.elapsed_ms() >= MAX_THROTTLED_MS {
+                return Err(ComparisonError::Withheld(offset));
             }
         };
         let data = answers.remove(&self.route.partition.key()).ok_or_else(crate::calls::unanswered)?;

@@ -99,6 +99,8 @@ struct Task {
     unproven: BTreeSet<Key>,
     /// The partitions that have just diverged from the source, and may still need their marks.
     diverged: Vec<Route>,
+    /// Since when this broker has led each of these partitions in an outdated epoch, although the source is not split.
+    outdated_since: BTreeMap<Key, Instant>,
     /// The partitions that rest. Each is fetched again once the copier has made a lookup after the given time.
     resting: BTreeMap<Key, Instant>,
     /// The source's log start offsets that have not been applied yet. Each waits until the copy's high watermark has
@@ -118,6 +120,7 @@ pub async fn run(mut job: Job) {
         active,
         unproven: BTreeSet::new(),
         diverged: Vec::new(),
+        outdated_since: BTreeMap::new(),
         resting,
         starts,
         heard_at: Arc::new(Mutex::new(monotonic())),
@@ -157,10 +160,15 @@ impl Task {
             self.remove(key);
         }
         self.resting.retain(|_, since| *since >= assignment.asked_at);
+        self.outdated_since.retain(|key, _| assignment.routes.contains_key(key));
         for (key, route) in &assignment.routes {
             if !self.active.contains_key(key) && !self.resting.contains_key(key) {
                 self.add(route.clone(), Position::of(&route.partition.log()));
                 self.unproven.insert(*key);
+            } else if self.active.contains_key(key) && self.job.mirror.notes.with(*key, |it| it.was_paused) {
+                // The partition was paused and resumed while this fetcher was busy, so the fetcher never dropped it.
+                self.unproven.insert(*key);
+                self.session.restart_session();
             } else if self.active.contains_key(key)
                 && self.job.mirror.notes.with(*key, |it| it.progress.problem.is_some())
             {

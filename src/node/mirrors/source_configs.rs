@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use client::cluster::Cluster;
 use client::protocol::string;
 use client::{ClientError, Connection};
-use config::ConfigSource;
+use config::{ConfigSource, Settings};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use metadata::ResourceType;
@@ -54,8 +54,8 @@ impl<'a> ConfigReader<'a> {
     }
 
     /// Returns the configs of a topic that was just asked for, from the brokers that have answered. Fails with the
-    /// reason if none has.
-    pub fn take(&mut self, topic: &TopicName, is_new_copy: bool) -> Result<CombinedConfigs, String> {
+    /// reason if none has. `here` has the effective configs of the copy, and is `None` for a new copy.
+    pub fn take(&mut self, topic: &TopicName, here: Option<&Settings>) -> Result<CombinedConfigs, String> {
         let mut answers = Vec::new();
         let mut problem = "no broker that has a replica of it is running at the source".to_owned();
         for broker in self.brokers_of(topic) {
@@ -71,7 +71,23 @@ impl<'a> ConfigReader<'a> {
         if answers.is_empty() {
             return Err(problem);
         }
-        Ok(combine_configs(&answers, is_new_copy))
+        let mut combined = combine_configs(&answers, here.is_none());
+        let mut expected = self.brokers_of(topic);
+        expected.extend(self.offline_brokers_of(topic));
+        let silent = expected.into_iter().find(|broker| answers.iter().all(|(answered, _)| answered != broker));
+        if let Some(broker) = silent
+            && let Some(here) = here
+        {
+            combined.allow_for_silence(broker, here);
+        }
+        Ok(combined)
+    }
+
+    /// Returns the brokers whose replicas of a topic the source reports as offline. It is not enough that a broker is
+    /// missing from the listing, because a hosted source may name replicas on brokers that it never lists.
+    fn offline_brokers_of(&self, topic: &TopicName) -> Vec<i32> {
+        let partitions = self.listing.topics.get(topic).into_iter().flat_map(|it| &it.partitions);
+        partitions.flat_map(|it| &it.offline_replicas).map(|broker| broker.0).collect()
     }
 
     /// Returns the running brokers that have replicas of a topic. The leader of the first partition comes first.

@@ -55,6 +55,27 @@ fn own_configs(image: &Image, topic: &str) -> Option<Settings> {
     Some(configs.iter().map(|(key, value)| (key.clone(), value.clone())).collect_map())
 }
 
+/// Returns the configs that a topic in this cluster sets or inherits, or `None` if there is no such topic.
+fn effective_configs(image: &Image, defaults: &Settings, topic: &TopicName) -> Option<Settings> {
+    image.topic(topic)?;
+    let mut configs = defaults.clone();
+    configs.extend(own_configs(image, topic).unwrap_or_default());
+    Some(configs)
+}
+
+/// Returns the notice for a change that the controller has refused, with advice if the copy's tier is in the way.
+fn refusal_notice(topic: &str, problem: &str) -> Notice {
+    if !problem.contains("Remote log storage only supports") {
+        return Notice::topic(topic, problem);
+    }
+    let text = format!(
+        "it is compacted at the source, which a tiered copy cannot be; turn the tier off here, which deletes the \
+         records that are only in the tier: `ottla config set --topic {topic} remote.storage.enable=false \
+         remote.log.delete.on.disable=true`"
+    );
+    Notice::topic(topic, text)
+}
+
 impl Mirror {
     /// Finds the differences between the source's topics and those in this cluster. The configs of topics that already
     /// exist with all their partitions are compared only if `is_thorough` is true.
@@ -79,7 +100,8 @@ impl Mirror {
             let names = Vec::from_iter(chunk.iter().map(|(name, _)| (*name).clone()));
             reader.ask(source, &names).await;
             for (name, topic) in chunk {
-                let configs = self.check(image, name, topic).and(reader.take(name, image.topic(name).is_none()));
+                let effective = effective_configs(image, &defaults, name);
+                let configs = self.check(image, name, topic).and(reader.take(name, effective.as_ref()));
                 let partitions = topic.partitions.len();
                 survey.topics.push(PlannedTopic {
                     name: name.to_string(),
@@ -190,7 +212,8 @@ impl Mirror {
                 }
                 let topic = listing.topics.get(&here.name).ok_or_else(|| refusal(Misfit::TopicGone.to_string()))?;
                 self.check(image, &here.name, topic).map_err(refusal)?;
-                let configs = reader.take(&here.name, false).map_err(refusal)?.configs;
+                let effective = effective_configs(image, &defaults, &here.name);
+                let configs = reader.take(&here.name, effective.as_ref()).map_err(refusal)?.configs;
                 let copy = self.copy_of(image, &defaults, topic, &configs);
                 copies.push((TopicCopy { replaces: Some(here.id.to_string()), ..copy }, here.id));
             }
@@ -253,7 +276,7 @@ impl Mirror {
             has_changed |= failures.len() < chunk.len();
             topics.retain(|topic| failures.iter().any(|(name, _)| *name == topic.name));
             self.copy_configs_apart(topics).await?;
-            problems.extend(failures.iter().map(|(topic, problem)| Notice::topic(topic, problem)));
+            problems.extend(failures.iter().map(|(topic, problem)| refusal_notice(topic, problem)));
         }
         Ok((problems, has_changed))
     }

@@ -6,6 +6,8 @@
 
 use std::collections::BTreeSet;
 
+use config::Settings;
+
 use super::{SourceConfigs, VITAL};
 
 /// The configs for which a higher value keeps or accepts more records. A value of -1 means no limit.
@@ -23,8 +25,29 @@ const LIMITS: [&str; 6] = [
 pub struct CombinedConfigs {
     /// The configs. A config that is missing here stays as it is in the copy.
     pub configs: SourceConfigs,
-    /// A warning for each config on which the brokers disagree.
+    /// A warning for each config on which the brokers disagree, or may disagree.
     pub disagreements: Vec<String>,
+}
+
+impl CombinedConfigs {
+    /// Leaves out the defaults that a broker which has not answered could overrule. That broker may be the only one
+    /// with the right defaults. So an inherited value may raise a limit of the copy, and may change nothing else.
+    /// `here` has the copy's effective configs.
+    pub fn allow_for_silence(&mut self, silent_broker: i32, here: &Settings) {
+        for key in VITAL {
+            let Some((value, false)) = self.configs.get(key) else { continue };
+            let Some(current) = here.get(key) else { continue };
+            let is_higher_limit = LIMITS.contains(&key) && as_limit(value) >= as_limit(current);
+            if is_higher_limit || is_same_value(value, current) {
+                continue;
+            }
+            self.disagreements.push(format!(
+                "the source's broker {silent_broker} does not answer, so the copy keeps {key}={current}, although \
+                 the other brokers have the default {value}"
+            ));
+            self.configs.remove(key);
+        }
+    }
 }
 
 /// Combines the answers of brokers, each of which comes with the broker's id. If the brokers disagree on a limit, the
@@ -84,7 +107,7 @@ fn as_limit(value: &str) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::source;
+    use super::super::tests::{pairs, source};
     use super::*;
 
     fn combine(defaults: [&str; 2], is_new_copy: bool) -> CombinedConfigs {
@@ -106,6 +129,21 @@ mod tests {
         let defaults = ["cleanup.policy=compact", "cleanup.policy=delete"];
         assert_eq!(combine(defaults, false).configs, SourceConfigs::new());
         assert_eq!(combine(defaults, true).configs, source("", "cleanup.policy=compact"));
+    }
+
+    #[test]
+    fn while_a_broker_is_silent_only_the_topics_own_values_and_higher_limits_follow() {
+        let here = pairs("cleanup.policy=delete retention.ms=-1 retention.bytes=5");
+        let lossy = "cleanup.policy=compact retention.ms=9";
+        let mut inherited = combine_configs(&[(3, source("", &format!("{lossy} retention.bytes=6")))], false);
+        inherited.allow_for_silence(2, &here);
+        assert_eq!(inherited.configs, source("", "retention.bytes=6"));
+        assert_eq!(inherited.disagreements.len(), 2);
+
+        let mut own = combine_configs(&[(3, source(lossy, "retention.bytes=5"))], false);
+        own.allow_for_silence(2, &here);
+        assert_eq!(own.configs, source(lossy, "retention.bytes=5"));
+        assert!(own.disagreements.is_empty());
     }
 
     #[test]

@@ -13,14 +13,15 @@
 //! copy. In the opposite order, a restored source could be too short to compare, and grow long enough just before the
 //! fetch.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use client::Connection;
-use host::clock::monotonic;
+use host::clock::{Instant, monotonic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use mirroring::{Fit, Misfit, Tail};
 use model::batch::Batch;
 use model::{ErrorCode, LeaderEpoch, Offset};
+use sorting::Order as _;
 use storage::log::Log;
 
 use super::requests::{self, Position};
@@ -28,12 +29,18 @@ use super::{Key, Route, Task, is_deposed};
 use crate::Result;
 use crate::source::Obstacle;
 
-/// The comparison gives up after this many responses in a row without any of the wanted records. A source sends such
-/// responses while its tier does not answer.
+/// A tail is given up after this many responses without any of the wanted records. A source sends such responses while
+/// its tier does not answer.
 const MAX_EMPTY_RESPONSES: usize = 3;
-/// The comparison gives up if the source's quota lets no response through for this long. A batch that is larger than
-/// the quota allows is never sent.
+/// A tail is given up if it is the only one asked for, and the source's quota withholds it for this long. By default, a
+/// quota forgets earlier traffic after eleven seconds, but a batch that is larger than the quota allows is never sent.
+const MAX_WITHHELD_MS: u64 = 12_000;
+/// All tails that are left are given up if the source's quota lets no response through for this long.
 const MAX_THROTTLED_MS: u64 = 60_000;
+/// A comparison that takes longer than this is shown as the reason why its partitions wait.
+const MAX_UNREPORTED_MS: u64 = 2_000;
+const COMPARING: &str = "it waits until the last records of the copies are compared with the source's, which \
+                         --throttle and the source's quota slow down";
 /// The errors which say that this broker of the source does not lead the partition, or does not know that yet.
 const NOT_LEADING: [ErrorCode; 6] = [
     ErrorCode::NotLeaderOrFollower,
@@ -48,6 +55,21 @@ const NOT_LEADING: [ErrorCode; 6] = [
 struct Check {
     route: Route,
     tail: Tail,
+    empty_responses: usize,
+    is_given_up: bool,
+}
+
+impl Check {
+    /// Reads the copy's last records below `end`. `data` is the source's response to the fetch.
+    async fn new(route: &Route, end: Offset, data: &PartitionData) -> Self {
+        let mut tail = read_tail(&route.partition.log(), end).await;
+        tail.start_at(Offset(data.log_start_offset));
+        Self { route: route.clone(), tail, empty_responses: 0, is_given_up: false }
+    }
+
+    fn is_open(&self) -> bool {
+        self.tail.next_offset().is_some() && !self.is_given_up && self.empty_responses < MAX_EMPTY_RESPONSES
+    }
 }
 
 /// Returns true if the source has accepted the position of a fetch, so that the response is to be appended.
@@ -82,18 +104,23 @@ impl Task {
             // A source that was restored to an older leader epoch looks like a deposed leader, so compare that too. A
             // real deposed leader serves only committed records, which do not differ.
             if is_accepted(route, position, data) || is_deposed(route, position) {
-                let mut tail = read_tail(&route.partition.log(), position.log_end).await;
-                tail.start_at(Offset(data.log_start_offset));
-                checks.insert(*key, Check { route: route.clone(), tail });
+                checks.insert(*key, Check::new(route, position.log_end, data).await);
             }
         }
         self.compare_tails(connection, &mut checks).await?;
+        self.compare_at_marks(connection, answered, &mut checks).await?;
         let mut proven = Vec::new();
+        let mut outdated = Vec::new();
         for (key, data) in answered {
-            let Some(Check { route, tail }) = checks.remove(key) else { continue };
+            let Some(Check { route, tail, .. }) = checks.remove(key) else { continue };
             let Some((_, position)) = self.active.get(key) else { continue };
+            let claims_to_lead = data.error_code == 0 || data.error_code == ErrorCode::OffsetOutOfRange.code();
             let obstacle = match tail.fit() {
                 Fit::Different => Obstacle::Lasting(Misfit::OtherRecords),
+                Fit::Unknown if claims_to_lead && is_deposed(&route, position) => {
+                    outdated.push(*key);
+                    continue;
+                }
                 _ if !is_accepted(&route, position, data) => continue,
                 Fit::Unknown if self.job.mirror.has_diverged(&route.partition) => Obstacle::Lasting(Misfit::Diverged),
                 // The source serves only committed records, so wait until the rest of the tail can be read.
@@ -102,6 +129,7 @@ impl Task {
                 }
                 Fit::Same | Fit::Unknown => {
                     self.unproven.remove(key);
+                    self.outdated_since.remove(key);
                     proven.push(route);
                     continue;
                 }
@@ -109,46 +137,112 @@ impl Task {
             self.rest(*key, &obstacle);
         }
         self.end_divergences(proven).await;
+        self.judge_outdated_leader(outdated).await
+    }
+
+    /// Compares a second tail for each copy whose last records are equal, but which has grown since it was marked as
+    /// diverged. A leader of an older release ignores the mark, and may have appended the source's other history. The
+    /// records just below the mark then decide.
+    async fn compare_at_marks(
+        &mut self,
+        connection: &mut Connection,
+        answered: &[(Key, PartitionData)],
+        checks: &mut BTreeMap<Key, Check>,
+    ) -> Result<()> {
+        let mut at_marks = BTreeMap::new();
+        for (key, data) in answered {
+            let Some(Check { route, tail, .. }) = checks.get(key) else { continue };
+            let Some(end) = self.job.mirror.diverged_end(&route.partition) else { continue };
+            if tail.fit() == Fit::Same && end < route.partition.log().end_offset() {
+                at_marks.insert(*key, Check::new(route, end, data).await);
+            }
+        }
+        self.compare_tails(connection, &mut at_marks).await?;
+        checks.extend(at_marks);
         Ok(())
     }
 
     /// Reads the source at the offsets of these tails, all in one request, and compares the records. Asks again for
     /// what is left, because only the first batch of a response is sure to fit.
+    ///
+    /// One large batch can make the source's quota withhold a whole response. So the smallest tails come first. After a
+    /// withheld response, only one tail is asked for, and each answer doubles that number.
     async fn compare_tails(&mut self, connection: &mut Connection, checks: &mut BTreeMap<Key, Check>) -> Result<()> {
-        let mut unreadable = BTreeSet::new();
-        let mut empty_responses = 0;
-        let mut answered_at = monotonic();
-        while empty_responses < MAX_EMPTY_RESPONSES && answered_at.elapsed_ms() < MAX_THROTTLED_MS {
+        let began = monotonic();
+        let mut answered_at = began;
+        let mut withheld_since: Option<Instant> = None;
+        let mut max_tails = usize::MAX;
+        while answered_at.elapsed_ms() < MAX_THROTTLED_MS {
             let mut wanted = Vec::new();
-            for (key, Check { route, tail }) in &*checks {
-                if let Some(offset) = tail.next_offset()
-                    && !unreadable.contains(key)
-                {
+            for Check { route, tail, .. } in checks.values().filter(|check| check.is_open()) {
+                if let Some(offset) = tail.next_offset() {
                     wanted.push((route, offset, tail.size_bytes()));
                 }
             }
+            wanted.order_by_key(|(_, _, bytes)| *bytes);
+            wanted.truncate(max_tails);
             if wanted.is_empty() {
                 break;
             }
-            let Some(answers) = self.topics.read(connection, &wanted, &self.job.shared.pace).await? else { continue };
-            answered_at = monotonic();
-            empty_responses += 1;
-            for (key, data) in answers {
-                let Some(Check { tail, .. }) = checks.get_mut(&key) else { continue };
-                let before = tail.next_offset();
-                let bytes = data.records.as_deref().unwrap_or_default();
-                if data.error_code != 0 || host::task::may_block(|| tail.compare(bytes)).is_err() {
-                    unreadable.insert(key);
-                } else if tail.next_offset() != before {
-                    empty_responses = 0;
+            if began.elapsed_ms() >= MAX_UNREPORTED_MS {
+                for key in checks.keys().filter(|key| self.active.contains_key(*key)) {
+                    self.job.mirror.notes.hinder(*key, COMPARING);
                 }
-                // The new leader can compare the records, so do not go on without a comparison.
-                if NOT_LEADING.iter().any(|error| error.code() == data.error_code) {
-                    self.rest(key, &Obstacle::of_code(data.error_code));
-                }
+            }
+            let asked = Vec::from_iter(wanted.iter().map(|(route, ..)| route.partition.key()));
+            let asked_at = monotonic();
+            let answers = self.topics.read(connection, &wanted, &self.job.shared.pace).await?;
+            if let Some(answers) = answers {
+                answered_at = monotonic();
+                withheld_since = None;
+                max_tails = max_tails.saturating_mul(2);
+                self.compare_answers(&asked, answers, checks);
+                continue;
+            }
+            max_tails = 1;
+            if asked.len() == 1
+                && withheld_since.get_or_insert(asked_at).elapsed_ms() >= MAX_WITHHELD_MS
+                && let Some(check) = checks.get_mut(&asked[0])
+            {
+                check.is_given_up = true;
+                withheld_since = None;
             }
         }
         Ok(())
+    }
+
+    /// Compares the records in one response with the tails that were `asked` for.
+    fn compare_answers(
+        &mut self,
+        asked: &[Key],
+        answers: BTreeMap<Key, PartitionData>,
+        checks: &mut BTreeMap<Key, Check>,
+    ) {
+        let mut is_empty = true;
+        for (key, data) in answers {
+            let Some(check) = checks.get_mut(&key) else { continue };
+            let before = check.tail.next_offset();
+            let bytes = data.records.as_deref().unwrap_or_default();
+            if data.error_code != 0 || host::task::may_block(|| check.tail.compare(bytes)).is_err() {
+                check.is_given_up = true;
+            } else if check.tail.next_offset() != before {
+                check.empty_responses = 0;
+                is_empty = false;
+            }
+            // The new leader can compare the records, so do not go on without a comparison.
+            if NOT_LEADING.iter().any(|error| error.code() == data.error_code) {
+                self.rest(key, &Obstacle::of_code(data.error_code));
+            }
+        }
+        // A response that has records may simply have had no room for the other tails.
+        if !is_empty {
+            return;
+        }
+        for key in asked {
+            if let Some(check) = checks.get_mut(key) {
+                check.empty_responses += 1;
+            }
+        }
     }
 
     /// Handles a divergence that compaction may explain. The source does not know the copy's epochs above

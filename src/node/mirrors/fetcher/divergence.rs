@@ -5,13 +5,19 @@
 //! So the leader has the controller store a mark, which outlasts restarts and changes of the leader. Until the mark is
 //! stored, and if the controller is too old to store it, the leader's memory takes its place.
 
+use host::clock::monotonic;
 use mirroring::{Change, Leadership, Mark, Misfit};
+use model::Offset;
 use replicas::Partition;
 
 use super::removals::leadership;
-use super::{Route, Task};
-use crate::Mirror;
+use super::{Key, Route, Task};
 use crate::source::Obstacle;
+use crate::{Mirror, Result};
+
+/// How long a broker may lead in an outdated epoch before its source counts as restored. By default, a controller
+/// fences a broker that is cut off after nine seconds, and from then on the source shows that it is split.
+const MAX_OUTDATED_MS: u64 = 10_000;
 
 impl Mirror {
     /// Returns true if a copy has diverged from its source. A copy without records never counts as diverged, because it
@@ -24,11 +30,39 @@ impl Mirror {
     }
 
     fn is_marked_as_diverged(&self, partition: &Partition) -> bool {
-        self.all.metadata.with_image(|image| Mark::Diverged.of(image, &partition.id)).is_some()
+        self.diverged_end(partition).is_some()
+    }
+
+    /// Returns the offset in a copy's mark, which is where the copy ended when it diverged.
+    pub(super) fn diverged_end(&self, partition: &Partition) -> Option<Offset> {
+        self.all.metadata.with_image(|image| Mark::Diverged.of(image, &partition.id)).map(Offset)
     }
 }
 
 impl Task {
+    /// Handles partitions that this broker leads in an older epoch than the copy has, without showing the copy's last
+    /// records. Either the broker was deposed and does not know it, or the source was restored to that epoch. The
+    /// partitions fail only if this lasts, and the source shows no sign of a split in all that time.
+    pub(super) async fn judge_outdated_leader(&mut self, keys: Vec<Key>) -> Result<()> {
+        if keys.is_empty() {
+            return Ok(());
+        }
+        // Measure the time before the check for a split. That check can be slow, and a split may heal meanwhile.
+        let seen_at = monotonic();
+        let verdict = self.explain_shorter_log().await?;
+        if matches!(verdict, Obstacle::Passing(_)) {
+            self.outdated_since.clear();
+            return Ok(());
+        }
+        for key in keys {
+            let since = *self.outdated_since.entry(key).or_insert_with(monotonic);
+            if seen_at >= since.plus_ms(MAX_OUTDATED_MS) {
+                self.rest(key, &verdict);
+            }
+        }
+        Ok(())
+    }
+
     /// Stores the marks of the partitions that have just diverged. If that fails, it is tried again when they have
     /// rested and failed once more.
     pub(super) async fn store_divergences(&mut self) {

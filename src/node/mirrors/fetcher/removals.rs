@@ -113,7 +113,7 @@ impl Task {
         self.job.mirror.all.metadata.with_image(|image| mirroring::protecting_rule(image, &partition.id.topic))
     }
 
-    async fn explain_shorter_log(&self) -> Result<Obstacle> {
+    pub(super) async fn explain_shorter_log(&self) -> Result<Obstacle> {
         let mut leader = Cluster::start(vec![self.job.address.clone()], self.job.dialer.clone(), TIMEOUT).await?;
         Ok(sign_of_split(&mut leader, monotonic()).await?.map_or_else(diverged, Obstacle::Passing))
     }
