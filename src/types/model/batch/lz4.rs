@@ -115,7 +115,7 @@ impl Frame {
                 written = block::decompress_into(block, out);
             }
             out.truncate(written.map_err(|_| invalid("a damaged lz4 block"))?);
-            if provenance == Provenance::Producer && ending::is_too_short(block, out, self.block_max) {
+            if provenance == Provenance::Producer && ending::is_too_short(block, out) {
                 return Err(invalid("an lz4 block whose last match is too near its end"));
             }
         }
