@@ -25,7 +25,7 @@ async fn a_copy_follows_only_the_defaults_on_which_the_brokers_with_replicas_agr
     let said = here.ok("ottla mirror promote m");
     assert!(said.contains(warning) && !said.contains("topic alone: the source's"), "{said}");
     let configs = here.ok("ottla topic describe t && ottla topic describe alone");
-    assert!(!configs.contains("compact") && !configs.contains("retention.ms"), "{configs}");
+    assert_eq!(configs.matches("Cleanup: delete  Retention: 7d").count(), 2, "{configs}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
