@@ -72,7 +72,7 @@ troubles! {
     SharePartition "share_partition" OUTAGE "cannot serve the share partition", RETRIES;
     DeadLetters "dead_letters" DEGRADED "drops the dead letters of", "correct the group's dead-letter topic";
     DeadLettersWaiting "dead_letters_waiting" DEGRADED "holds back the dead letters of",
-        "run that command before the queue stalls; if the mirror's source is gone, use `failover` in place of `promote`";
+        "run that command before the queue stalls; if the source is gone, use `failover` in place of `promote`";
     Producers "producers" OUTAGE "cannot serve producers that need", CONNECTION;
     Accept "accept" OUTAGE "cannot accept connections on", "close connections, or raise its limit on open files";
     Controller "controller" DEGRADED "cannot work with the active controller for", CONNECTION;
