@@ -36,7 +36,7 @@ impl HotBrokers {
         html! { @if self.0.contains_key(&id) { " " (layout::badge(Tone::Warn, "hot")) } }
     }
 
-    /// Renders a notice with the next steps, if any broker is hot.
+    /// Renders a notice with the next steps, if any broker is hot. The Balance page has the plan's warnings instead.
     pub fn notice(&self) -> Markup {
         let advice = "`ottla cluster traffic` lists the busiest partitions and clients. \
                       `ottla cluster balance --traffic --dry-run` shows how far moving partitions would help.";

@@ -114,7 +114,7 @@ fn preview(visit: &Visit<'_>, command: &Command, plan: &Report) -> Markup {
     let planned = plan.json()["brokers"].as_array().map_or(&[][..], Vec::as_slice);
     let included = planned.iter().filter(|broker| broker["is_excluded"] != true);
     let hot = HotBrokers::among(included.filter_map(|broker| Some((id(broker), traffic(broker)?))));
-    let brokers = html! { (hot.notice()) (outcome::warnings(plan)) (layout::card("Brokers", brokers(planned, &hot))) };
+    let brokers = html! { (outcome::warnings(plan)) (layout::card("Brokers", brokers(planned, &hot))) };
     if moves + elections == 0 {
         let text = html! {
             h2 { @if hot.is_empty() { "The cluster is balanced" } @else { "Only the traffic is out of balance" } }
