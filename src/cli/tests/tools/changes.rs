@@ -128,7 +128,7 @@ async fn waiting_for_moves_removes_only_the_throttles_of_moves() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_that_is_not_set_is_told_from_one_that_does_not_exist() {
     let shell = Shell::start(&[]).await;
-    for key in ["min.insync.replicas", "ottla.group.stall.ms"] {
+    for key in ["log.retention.ms", "ottla.group.stall.ms"] {
         shell.fails(&format!("ottla config get --broker-defaults {key}"), "is not set in the broker defaults");
         shell.ok(&format!("ottla config get --broker 1 {key}"));
     }
