@@ -16,7 +16,6 @@ use sorting::{Collect as _, Order as _};
 
 use crate::apply::state::commands;
 use crate::changes::Changes;
-use crate::connect::command_line;
 use crate::consequences::Forecast;
 use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
@@ -193,7 +192,7 @@ async fn get(cluster: &mut Cluster, resources: &[Resource], keys: &[String], all
         let configs = if is_nothing_known { Some(result?) } else { tolerate(cluster, resource, result)? };
         let lacks = |key: &&&str| configs.as_ref().is_some_and(|all| !all.iter().any(|config| *config.name == ***key));
         if let Some(absent) = keys.iter().find(lacks) {
-            return Err(ToolError::Usage(why_absent(cluster, resource, absent)));
+            return Err(ToolError::Usage(why_absent(resource, absent)));
         }
         described.push(configs.unwrap_or_default());
     }
@@ -204,7 +203,7 @@ async fn get(cluster: &mut Cluster, resources: &[Resource], keys: &[String], all
 
 /// Explains why a broker has not described a key. It describes the broker defaults, and some other keys, only if they
 /// are set.
-fn why_absent(cluster: &Cluster, resource: &Resource, key: &str) -> String {
+fn why_absent(resource: &Resource, key: &str) -> String {
     let is_known = match resource.kind {
         ResourceType::Topic => config::key(Scope::Topic, key).is_some(),
         ResourceType::Broker => {
@@ -214,14 +213,7 @@ fn why_absent(cluster: &Cluster, resource: &Resource, key: &str) -> String {
         ResourceType::ClientMetrics => config::key(Scope::ClientMetrics, key).is_some(),
         ResourceType::Group => config::key(Scope::Group, key).is_some(),
     };
-    if !is_known {
-        return format!("{resource} has no configuration {key}");
-    }
-    if *resource != Resource::broker_defaults() {
-        return format!("{key} is not set for {resource}");
-    }
-    let command = command_line(cluster, &format!("config get --broker ID {key}"));
-    format!("{key} is not set in the broker defaults; `{command}` shows the value that a broker uses")
+    if is_known { format!("{key} is not set for {resource}") } else { format!("{resource} has no configuration {key}") }
 }
 
 /// Tolerates a broker that does not respond. A topic that does not exist remains an error.

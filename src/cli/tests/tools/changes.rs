@@ -129,8 +129,7 @@ async fn waiting_for_moves_removes_only_the_throttles_of_moves() {
 async fn a_key_that_is_not_set_is_told_from_one_that_does_not_exist() {
     let shell = Shell::start(&[]).await;
     for key in ["log.retention.ms", "ottla.group.stall.ms"] {
-        shell.fails(&format!("ottla config get --broker-defaults {key}"), "is not set in the broker defaults");
-        shell.ok(&format!("ottla config get --broker 1 {key}"));
+        shell.fails(&format!("ottla config get --broker-defaults {key}"), "is not set for broker defaults");
     }
     shell.fails("ottla config get --broker 1 leader.replication.throttled.rate", "is not set for broker 1");
     shell.fails("ottla config get --broker-defaults min.insync", "has no configuration min.insync");
