@@ -41,8 +41,9 @@ pub struct ChangeMirror {
 impl Controller {
     pub(crate) fn change_mirror(&mut self, image: &Image, request: ChangeMirror) -> Decision {
         let mut failures = Changed::new();
-        // Write these changes atomically. A topic must not exist without its tag, a definition without its
-        // certificates, or a second-hand copy without its first marks.
+        // Write these changes atomically. A topic must not exist without the tag that names its mirror, nor a mirror's
+        // definition without its certificates. A topic that is flagged as the copy of a copy must at once be marked for
+        // a comparison with the source.
         let atomic = matches!(request.change, Change::Copy { .. } | Change::Define { .. } | Change::SecondHand { .. });
         match self.mirror_records(image, request, &mut failures) {
             Ok(records) => Decision { records, reply: Reply::ChangeMirror(Ok(failures)), atomic },
@@ -161,8 +162,9 @@ fn orphan(image: &Image, mirror: &str, topic_id: &str) -> Option<Record> {
     Some(tag_record(&topic.name, Some(Tag { is_orphan: true, ..tag })))
 }
 
-/// Marks a topic as the copy of a copy. From now on, fetchers mark every gap that they pass. If `compares` is true, one
-/// comparison with the source covers the gaps that were passed earlier.
+/// Marks a topic as the copy of a copy. From now on, every gap that compaction has left at the source counts as a
+/// possibly missed tombstone. If `compares` is true, the topic is also compared with the source once, to cover the gaps
+/// in what it has already copied.
 fn second_hand(image: &Image, mirror: &str, topic_id: &str, compares: bool) -> Vec<Record> {
     let Some(topic) = topic_id.parse().ok().and_then(|id| image.topic_by_id(id)) else { return Vec::new() };
     let Some(tag) = Tag::of(image, &topic.name) else { return Vec::new() };

@@ -110,8 +110,8 @@ pub struct TopicCopy {
     /// The current time. A new topic stores it as its creation time.
     #[serde(default)]
     pub now_ms: i64,
-    /// The current time minus the topic's `delete.retention.ms` before this change. If that config changes, the topic
-    /// stores this value as its horizon (see `Backlog::horizon`).
+    /// The current time minus the topic's `delete.retention.ms` before this change. Older tombstones may already have
+    /// expired, so the topic stores this time if that config changes (see `Backlog::horizon`).
     #[serde(default)]
     pub horizon_ms: i64,
     /// The configs to set or to remove.

@@ -68,8 +68,8 @@ impl Mirror {
         Some(Notice::topic(SCHEMAS, text))
     }
 
-    /// Warns if `_schemas` is a running copy among `topics`, and its stop cannot keep the ids of the two registries
-    /// apart.
+    /// Warns if `_schemas` is among `topics` and is still being mirrored, and its schema ids are too high to jump ahead
+    /// when the mirror stops. Without that jump, this registry and the source's could give out the same ids.
     pub(crate) fn schema_id_warning(&self, topics: &[TopicStatus]) -> Option<Notice> {
         if !topics.iter().any(|topic| topic.name == SCHEMAS && !topic.state.has_ended()) {
             return None;

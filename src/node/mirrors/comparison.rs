@@ -146,8 +146,9 @@ async fn report(mirror: &Mirror) {
     }
 }
 
-/// Compares one replica with the source, and removes its stale records. Returns the offset below which the replica now
-/// has no value that the source lacks, unless it must keep such values.
+/// Compares one replica with the source, and removes the records that the source has compacted away. Returns the offset
+/// up to which the replica is done. If a rule makes the replica keep all its records, nothing is compared, and the
+/// replica counts as done up to its high watermark.
 async fn compare(mirror: &Mirror, source: &mut Option<Cluster>, replica: &Led<'_>) -> Result<Offset, ComparisonError> {
     let id = &replica.partition.id;
     let log = replica.partition.log();
@@ -258,8 +259,9 @@ impl SourceLog {
         let (leader, route) = route(&listing, replica).map_err(ComparisonError::Obstacle)?;
         let mut connection = source.connect_to(leader).await?;
         if replica.tag.is_second_hand {
-            // Ask the partition's leader at the source. It stored its mark before it served the gap, whereas another
-            // broker may not know of the mark yet.
+            // The source is itself a copy, and must finish its own comparison first. Ask the partition's leader there
+            // whether one is pending. The leader recorded that before it served the records after a gap, whereas
+            // another broker may not know yet.
             let id = &replica.partition.id;
             let configs = configs_at(&mut connection, &id.topic).await?;
             if source_awaits_comparison(&configs, id.partition.0) {

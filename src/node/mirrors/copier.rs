@@ -123,7 +123,8 @@ impl Copier {
         for one in led {
             let (key, id) = (one.partition.key(), &one.partition.id);
             // Without topic ids, a failed partition stays failed. Otherwise a new topic of the same name might later
-            // appear to match the copy. A copy that has diverged is tried again, because only equal records end that.
+            // appear to match the copy. A copy that has diverged can safely be tried again, because it resumes only if
+            // its last records equal the source's.
             let stays_failed =
                 one.tag.source_id.is_zero() && notes.with(key, |it| it.progress.has_failed && !it.has_diverged);
             match route(&listing, one) {
@@ -152,8 +153,8 @@ impl Copier {
         self.fail(&listing, unfit).await
     }
 
-    /// Marks partitions as failed because the source no longer has their topics. If the source may be split, the
-    /// listing may be outdated, so only a temporary problem is noted.
+    /// Marks partitions as failed because the source no longer has their topics. If the listing may come from a broker
+    /// that is cut off from its cluster, it may be outdated, so only a temporary problem is noted.
     async fn fail(&mut self, listing: &Listing, unfit: Vec<(&Led<'_>, Misfit)>) -> Result<()> {
         let notes = &self.mirror.notes;
         // Without topic ids, store in the metadata that the topic was gone. Otherwise the next leader could not tell a

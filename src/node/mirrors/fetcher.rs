@@ -99,7 +99,8 @@ struct Task {
     unproven: BTreeSet<Key>,
     /// The partitions that have just diverged from the source, and may still need their marks.
     diverged: Vec<Route>,
-    /// Since when this broker has led each of these partitions in an outdated epoch, although the source is not split.
+    /// For each partition, since when the source's broker has led it in an older leader epoch than the copy has,
+    /// without any sign that this broker is cut off from its cluster.
     outdated_since: BTreeMap<Key, Instant>,
     /// The partitions that rest. Each is fetched again once the copier has made a lookup after the given time.
     resting: BTreeMap<Key, Instant>,
@@ -319,8 +320,8 @@ impl Task {
         Ok(())
     }
 
-    /// Lets a partition rest because a disk is full. The partition still deletes what the source has deleted, which may
-    /// free some space.
+    /// Suspends the fetching of a partition because a disk is full. The partition still deletes what the source has
+    /// deleted, which may free some space.
     async fn wait_for_room(&mut self, key: Key, data: &PartitionData, DiskFull(broker): DiskFull) {
         self.starts.insert(key, Offset(data.log_start_offset));
         self.follow_starts().await;
@@ -328,8 +329,8 @@ impl Task {
         self.resting.insert(key, monotonic().plus(ROOM_PAUSE));
     }
 
-    /// Tells the copier about leader epochs and producer ids in the batches that this cluster must raise its own above.
-    /// Fails if the batches cannot be appended yet because of their leader epoch.
+    /// Reports the batches' highest leader epoch and producer id to the copier task, if this cluster must raise its own
+    /// epoch or next producer id above them. Fails if the batches cannot be appended yet because of their leader epoch.
     fn check_batches(&self, route: &Route, bytes: &[u8]) -> Result<(), Obstacle> {
         let (shared, batches) = (&self.job.shared, || Batches::new(bytes).map_while(Result::ok));
         let producer_id = batches().map(|batch| batch.producer_id().0).filter(|id| *id < i64::MAX / 2).max();

@@ -46,8 +46,9 @@ pub struct OfPartition {
     /// True once this leader has caught up with the source. Until then, the lag is measured only from the start of this
     /// leadership.
     pub was_complete: bool,
-    /// When the copy last had all of the source's records. While the copy stays complete, this is the fetcher's own
-    /// time of its last response, because responses do not list idle partitions.
+    /// When the copy last had all of the source's records. While the copy stays complete, this points to the time of
+    /// the fetcher's last response. The partition cannot keep its own time, because responses do not list idle
+    /// partitions.
     complete_at: Arc<Mutex<Instant>>,
     /// An end offset of the source that the copy has not reached yet, and when it was seen. Once the copy reaches that
     /// offset, it counts as complete as of that time.

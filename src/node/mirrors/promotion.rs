@@ -122,8 +122,8 @@ impl Mirror {
                 reasons.push(format!("{partition}: producers still write to the source"));
             }
         }
-        // A leader that is cut off from its cluster also gets no writes, so check for a split. If that leader has come
-        // back by now, the check of the leaders below notices the change.
+        // A source leader may get no writes merely because it is cut off from its cluster, so look for signs of that.
+        // If that leader has come back by now, the check of the leaders below notices the change.
         reasons.extend(sign_of_split(source, listing.received_at).await?);
         let last_listing = self.list(source, None).await?;
         let has_new_topics = names.is_empty() && self.survey(source, &last_listing, false).await?.has_news(&listing);

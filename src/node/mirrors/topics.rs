@@ -128,8 +128,8 @@ impl Mirror {
                 }
             }
         }
-        // Before changing configs, make sure that the source is not split. An outdated retention from a cut-off broker
-        // could delete records.
+        // Before changing configs, look for signs that the source's broker is cut off from its cluster. Such a broker
+        // may report an outdated retention, which could delete records here.
         if survey.changes.iter().any(|it| !it.configs.is_empty() && image.topic(&it.name).is_some())
             && let Some(split) = sign_of_split(source, listing.received_at).await?
         {

@@ -20,7 +20,8 @@ pub(super) fn skip(image: &Image, mirror: &str, starts: &[(Leadership, i64)], en
     let mut counts = Vec::new();
     for (at, (by, start)) in starts.iter().enumerate() {
         let Some((partition, _)) = copied(image, mirror, by) else { continue };
-        // A skip would empty the copy. A leader that runs an earlier release does not know the mark, and asks anyway.
+        // A diverged copy may hold records that the source has lost, and a skip would delete them all. A leader that
+        // runs an earlier release does not know `Mark::Diverged`, and asks for the skip anyway.
         if Mark::Diverged.of(image, &partition).is_some() {
             continue;
         }

@@ -30,9 +30,9 @@ pub struct CombinedConfigs {
 }
 
 impl CombinedConfigs {
-    /// Leaves out the defaults that a broker which has not answered could overrule. That broker may be the only one
-    /// with the right defaults. So an inherited value may raise a limit of the copy, and may change nothing else.
-    /// `here` has the copy's effective configs.
+    /// Handles a broker of the source that has not answered, and that may be the only one with the right defaults. A
+    /// default from the other brokers is kept only if it raises a limit of the copy or changes nothing. `here` has the
+    /// copy's effective configs.
     pub fn allow_for_silence(&mut self, silent_broker: i32, here: &Settings) {
         for key in VITAL {
             let Some((value, false)) = self.configs.get(key) else { continue };

@@ -29,11 +29,12 @@ use super::{Key, Route, Task, is_deposed};
 use crate::Result;
 use crate::source::Obstacle;
 
-/// A tail is given up after this many responses without any of the wanted records. A source sends such responses while
-/// its tier does not answer.
+/// We stop comparing a partition's last records after this many responses without any of them. A source sends such
+/// responses while its remote storage does not answer.
 const MAX_EMPTY_RESPONSES: usize = 3;
-/// A tail is given up if it is the only one asked for, and the source's quota withholds it for this long. By default, a
-/// quota forgets earlier traffic after eleven seconds, but a batch that is larger than the quota allows is never sent.
+/// We stop comparing a partition's last records if we ask for that partition alone, and the source's quota withholds
+/// the response for this long. By default, a quota forgets earlier traffic after eleven seconds, but a batch that is
+/// larger than the quota allows is never sent.
 const MAX_WITHHELD_MS: u64 = 12_000;
 /// All tails that are left are given up if the source's quota lets no response through for this long.
 const MAX_THROTTLED_MS: u64 = 60_000;
@@ -91,8 +92,9 @@ async fn read_tail(log: &Log, end: Offset) -> Tail {
 }
 
 impl Task {
-    /// Compares the last records of the unproven partitions in a response with the source's. Afterwards, each partition
-    /// whose fetch the source has accepted is either proven or rests.
+    /// Compares the copy's last records with the source's, for each partition in a response that still needs this
+    /// check. Afterwards, each partition whose fetch the source has accepted has either passed the check, or its
+    /// fetching is suspended.
     pub(super) async fn prove_continuity(
         &mut self,
         connection: &mut Connection,
@@ -101,8 +103,9 @@ impl Task {
         let mut checks = BTreeMap::new();
         for (key, data) in answered.iter().filter(|(key, _)| self.unproven.contains(key)) {
             let Some((route, position)) = self.active.get(key) else { continue };
-            // A source that was restored to an older leader epoch looks like a deposed leader, so compare that too. A
-            // real deposed leader serves only committed records, which do not differ.
+            // Compare the records even if the leader seems deposed, because a source that was restored to an older
+            // leader epoch looks the same. A leader that really was deposed serves only committed records, which match
+            // the copy's.
             if is_accepted(route, position, data) || is_deposed(route, position) {
                 checks.insert(*key, Check::new(route, position.log_end, data).await);
             }
@@ -140,9 +143,9 @@ impl Task {
         self.judge_outdated_leader(outdated).await
     }
 
-    /// Compares a second tail for each copy whose last records are equal, but which has grown since it was marked as
-    /// diverged. A leader of an older release ignores the mark, and may have appended the source's other history. The
-    /// records just below the mark then decide.
+    /// Makes a second comparison for each copy that has grown since it was marked as diverged, and whose last records
+    /// equal the source's. A leader of an older release ignores the mark, and may have appended records that the source
+    /// wrote after the divergence. So the records just below the marked offset decide whether the logs match.
     async fn compare_at_marks(
         &mut self,
         connection: &mut Connection,

@@ -15,8 +15,9 @@ use super::{Key, Route, Task};
 use crate::source::Obstacle;
 use crate::{Mirror, Result};
 
-/// How long a broker may lead in an outdated epoch before its source counts as restored. By default, a controller
-/// fences a broker that is cut off after nine seconds, and from then on the source shows that it is split.
+/// How long a broker of the source may lead in an outdated epoch before we assume that the source was restored to an
+/// older state. The broker may instead be cut off from its cluster. But by default its controller then fences it after
+/// nine seconds, and from then on we can detect that it is cut off.
 const MAX_OUTDATED_MS: u64 = 10_000;
 
 impl Mirror {
@@ -40,14 +41,16 @@ impl Mirror {
 }
 
 impl Task {
-    /// Handles partitions that this broker leads in an older epoch than the copy has, without showing the copy's last
-    /// records. Either the broker was deposed and does not know it, or the source was restored to that epoch. The
-    /// partitions fail only if this lasts, and the source shows no sign of a split in all that time.
+    /// Handles partitions that the source's broker leads in an older epoch than the copy has, without showing the
+    /// copy's last records. Either that broker was deposed and does not know it, or the source was restored to that
+    /// epoch. The partitions fail only if this lasts, and nothing in all that time suggests that the broker is cut off
+    /// from its cluster.
     pub(super) async fn judge_outdated_leader(&mut self, keys: Vec<Key>) -> Result<()> {
         if keys.is_empty() {
             return Ok(());
         }
-        // Measure the time before the check for a split. That check can be slow, and a split may heal meanwhile.
+        // Read the clock before checking whether the source's broker is cut off from its cluster. That check can be
+        // slow, and the network may recover meanwhile.
         let seen_at = monotonic();
         let verdict = self.explain_shorter_log().await?;
         if matches!(verdict, Obstacle::Passing(_)) {
@@ -63,8 +66,8 @@ impl Task {
         Ok(())
     }
 
-    /// Stores the marks of the partitions that have just diverged. If that fails, it is tried again when they have
-    /// rested and failed once more.
+    /// Has the controller record which partitions have just diverged from the source. If that fails, it is tried again
+    /// when a later fetch finds the divergence once more.
     pub(super) async fn store_divergences(&mut self) {
         let mirror = &self.job.mirror;
         let mut ends = Vec::new();

@@ -78,8 +78,9 @@ impl Task {
                 .unwrap_or(Err(ErrorCode::UnknownServerError.code()))
             {
                 Err(code) => Obstacle::of_code(code),
-                // The source's log is shorter than the copy. A copy without a batch has no leader epoch that would
-                // reveal a deposed leader, so check whether the source is split before calling this a divergence.
+                // The source's log is shorter than the copy. Either the source has lost records, or we are asking a
+                // deposed leader. A copy without a batch has no leader epoch that would show which, so check whether
+                // that broker is cut off from its cluster.
                 Ok(start) if start <= position.from && position.last_epoch.is_none() && !route.source_id.is_zero() => {
                     match &verdict {
                         None => verdict.insert(self.explain_shorter_log().await?).clone(),
@@ -118,8 +119,8 @@ impl Task {
         Ok(sign_of_split(&mut leader, monotonic()).await?.map_or_else(diverged, Obstacle::Passing))
     }
 
-    /// Asks the controller to store the offsets that logs are about to skip to. A partition whose offset was not stored
-    /// rests, and so does not skip yet.
+    /// Asks the controller to store the offsets that logs are about to skip to, because the source has deleted the
+    /// records below them. If a partition's offset was not stored, its fetching is suspended, so it does not skip yet.
     pub(super) async fn announce_skips(&mut self, answered: &[(Key, PartitionData)]) {
         let confirmed = answered.iter().filter(|(_, data)| data.error_code == 0);
         let skips = confirmed.filter_map(|(key, _)| self.active.get(key));
@@ -165,8 +166,9 @@ impl Task {
         let tag = Tag::of(&published.image, &partition.id.topic).ok_or_else(|| unstored(&Ok(())))?;
         let lag_ms = mirror.notes.with(partition.key(), |note| note.was_complete.then(|| note.lag_ms()));
         let backlog = Backlog { since: tag.since, horizon: tag.horizon, lag_ms, latest: log.latest_timestamp() };
-        // Take the value from the same metadata image as the horizon. The log's own config may already have a higher
-        // value, whose horizon is not published yet.
+        // Read `delete.retention.ms` from the same metadata image as the horizon (the time before which tombstones may
+        // have expired under an earlier value). The log's own config may already have a higher value, whose horizon is
+        // not published yet.
         let own_ms = published.image.topic_config(&partition.id.topic, DELETE_RETENTION).and_then(|ms| ms.parse().ok());
         let retention_ms = own_ms.unwrap_or(log.config().delete_retention_ms);
         let keeps_records = position.from == position.log_end && log.start_offset() < position.log_end;

@@ -1,5 +1,6 @@
-//! The obstacles that a promotion meets only when it changes something, and that a dry run must therefore find in
-//! another way. Operators stop their applications on the word of a dry run.
+//! Predicts, for a dry run, which of a promotion's changes would be refused. A real promotion finds that out by making
+//! the changes, which a dry run must not do. The prediction matters because operators stop their applications once a
+//! dry run looks good.
 
 use std::collections::BTreeSet;
 
@@ -16,8 +17,9 @@ use crate::{Mirror, Result, acls};
 /// The number of topics in one request to the controller.
 const CHUNK: usize = 200;
 
-/// Returns the obstacles of a dry run. While the applications run, each partition may have one of the `others`. The
-/// `lasting` obstacles must not be lost among those, so they come first, and none of them is left out.
+/// Merges the obstacles that a dry run has found. `others` can be long, because each partition may have an entry while
+/// the applications still run. So only that list is shortened. The `lasting` obstacles come first, and all of them are
+/// kept.
 pub fn obstacles(lasting: Vec<String>, others: Vec<String>) -> Vec<String> {
     let mut seen = BTreeSet::new();
     let mut all = lasting;
@@ -59,8 +61,9 @@ impl Mirror {
         }
     }
 
-    /// Returns the steward's last failures to write what a promotion would have to write too: the offsets of the
-    /// `uncommitted` groups, and ACLs. A promotion runs on the steward, so this broker knows those failures.
+    /// Returns the mirror's latest failures to copy ACLs and the offsets of the `uncommitted` groups, which a promotion
+    /// would have to write too. This broker knows those failures, because a promotion runs on the broker that copies
+    /// offsets and ACLs (the steward).
     pub(super) fn refused_writes(&self, uncommitted: &BTreeSet<String>, lacks_acls: bool) -> Vec<Notice> {
         let mut problems = self.notes.problems.lock().clone();
         problems.retain(|problem| match &problem.subject {
