@@ -220,8 +220,8 @@ pub(crate) fn metadata(value: &Value) -> Result<Option<Object>> {
     Ok(Some(read))
 }
 
-/// Reads a rule set into one spelling, as [`metadata`] does. Rules are run by clients, so we check only that each has a
-/// name.
+/// Reads a rule set and normalizes its JSON, as [`metadata`] does. Rules are run by clients, so we check only that each
+/// has a name.
 pub(crate) fn rule_set(value: &Value) -> Result<Option<Object>> {
     let invalid = || Code::InvalidRules.with("a rule set has lists of rules, each with a name");
     if value.is_null() {

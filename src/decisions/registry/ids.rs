@@ -66,7 +66,8 @@ impl State {
         }
     }
 
-    /// Returns the names of the contexts whose ids are too near the end of their range to jump at a stop record.
+    /// Returns the names of the contexts whose schema ids are too high to jump ahead when a mirror of `_schemas` stops.
+    /// The jump keeps this registry from giving out the same ids as the source's.
     pub fn contexts_without_room(&self) -> Vec<&str> {
         let too_high = self.upkeep.ids.replayed.iter().filter(|(_, id)| **id > MAX_BEFORE_JUMP);
         too_high.map(|(context, _)| context.context_name()).collect()

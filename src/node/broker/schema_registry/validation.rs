@@ -86,8 +86,8 @@ fn unreadable(error: ValidationError) -> ProduceError {
     refusal(error.code, error.message)
 }
 
-/// Validates a batch, and refuses it if a record lacks the id of a schema that is registered for the topic. That
-/// refusal comes before those of the validation, which the append reports.
+/// Validates a batch, and refuses it if a record lacks the id of a schema that is registered for the topic. This
+/// refusal takes precedence over any other validation error. Those errors are reported later, by the append.
 pub async fn validate_with_schemas(
     registry: Option<&SchemaRegistry>,
     partition: &Partition,
@@ -121,8 +121,9 @@ pub async fn validate_with_schemas(
 }
 
 impl SchemaRegistry {
-    /// Removes the valid tags, so that only those remain that name no schema of the topic. Before it leaves a tag with
-    /// an id, it confirms with the leader that this broker's copy is current.
+    /// Removes the valid tags from `tags`, which leaves those that name no schema of the topic. Before it treats a
+    /// schema id as unknown, it confirms with the leader of `_schemas` that this broker's copy of the registry is
+    /// current.
     async fn sift(&self, partition: &Partition, tags: &mut BTreeSet<SchemaTag>) -> Result<(), Failure> {
         let is_open = |tags: &BTreeSet<SchemaTag>| tags.iter().any(|tag| tag.has_id());
         if let Some(view) = self.copy.loaded().filter(|view| !view.is_outdated()) {
@@ -148,8 +149,8 @@ impl SchemaRegistry {
                 let valid = self.ask_for_valid_tags(keeper.node, &partition.id.topic, tags).await?;
                 self.admitted.admit(view.clone(), partition, valid, tags);
             }
-            // Check that the topic has not changed meanwhile, because the keepers forget their schemas as soon as the
-            // operator sets the mode.
+            // Check that `_schemas` has not changed meanwhile. The brokers that still remember the schemas of an
+            // emptied `_schemas` forget them as soon as the operator sets the registry's mode.
             if is_open(tags) && !self.copy.current().await?.is_same(&view) {
                 return Err(Failure::unavailable("it has changed meanwhile"));
             }
