@@ -18,7 +18,7 @@ const RESERVED_FLAGS: u8 = 0xe0;
 /// The longest name or comment that Ottla 0.5.0 and earlier can read.
 const MAX_USUAL_TEXT: usize = 65_535;
 
-/// What a stored member finds if it refers to bytes before its own start.
+/// The zeros that a gzip stream (a "member") in a stored batch reads if it refers to bytes before its own start.
 ///
 /// No Kafka consumer can read such a member, so a producer's is refused. But Ottla 0.5.0 and earlier accepted it, and
 /// read those bytes as zeros. Stored batches are read in the same way. Otherwise one such batch would stop the
@@ -93,8 +93,9 @@ impl<'a> Reader<'a> {
         // Treat trailing bytes that do not begin with a header as the end of the stream, as Java does.
         self.position = Position::End;
         let Some(header) = Header::read(rest) else { return Ok(()) };
-        // Ottla 0.5.0 and earlier took an unusual header for trailing bytes, while Java reads on. Stored batches keep
-        // that meaning. So a producer's batch must be refused here, or its stored form would lose records.
+        // If a later member has an unusual header, Java reads that member, but Ottla 0.5.0 and earlier ignored it as
+        // trailing bytes. Stored batches are still read in that way. So a producer's batch must be refused here, or the
+        // member's records would be lost once it is stored.
         if header.is_unusual {
             return match self.provenance {
                 Provenance::Producer => Err(io::ErrorKind::InvalidData.into()),

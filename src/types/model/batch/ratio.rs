@@ -9,8 +9,8 @@ const SIXTEENTHS: usize = 16;
 const USUAL_RATIO: usize = 3;
 /// Batches with fewer bytes of records do not raise the ratio, because they are quick in any case.
 const MIN_TELLING_BYTES: usize = 32 << 10;
-/// Batches with a lower estimate do not lower the ratio. Small batches compress worse than large ones, and an estimate
-/// this low makes no batch wait.
+/// A batch does not lower the ratio if its estimated decompressed size is below this. Small batches compress worse than
+/// large ones, and overestimating such a small batch does not delay it.
 const MAX_HARMLESS_ESTIMATE: usize = 4 << 10;
 /// One batch lowers the ratio by at most this fraction of it.
 const FALL_DIVISOR: usize = 16;

@@ -37,7 +37,8 @@ pub struct Scan {
     pub outcome: Result<(), BatchError>,
 }
 
-/// Is shown the fields of each record in their order, and then the record. A field may be cut after [`VISIBLE_BYTES`].
+/// Receives the fields of each record in order, and then the record itself. A field may be truncated to
+/// [`VISIBLE_BYTES`].
 pub(super) trait Visitor {
     /// If true, an error of the decompression is reported even if a malformed record comes before it.
     const DECOMPRESSES_ALL: bool = false;

@@ -7,7 +7,8 @@ use crate::{RecordPart, SchemaDemand, SchemaId, SchemaTag, SubjectStrategy};
 const KEY_HEADER: &[u8] = b"__key_schema_id";
 const VALUE_HEADER: &[u8] = b"__value_schema_id";
 
-// A longer header name, once it is cut, must not look like one of these. An id must not be cut at all.
+// The scan truncates fields to `VISIBLE_BYTES`. A truncated header name must not equal one of the two names above, and
+// a schema id must never be truncated.
 const _: () = assert!(VALUE_HEADER.len() < VISIBLE_BYTES && SchemaId::MAX_LEN <= VISIBLE_BYTES);
 
 /// Does what [`for_each_partial_record`](super::for_each_partial_record) does, and also passes the tags that must be

@@ -48,7 +48,8 @@ fn literals_after_last_match(mut rest: &[u8]) -> Option<usize> {
     }
 }
 
-/// Reads a length that begins with four bits of a token. If those are all set, it goes on up to a byte below 255.
+/// Reads a length that begins with four `bits` of a token. If all four are set, the following bytes are added to the
+/// length, up to and including the first byte below 255.
 fn read_length(bits: u8, rest: &mut &[u8]) -> Option<usize> {
     let mut length = usize::from(bits);
     let mut goes_on = bits == 15;
