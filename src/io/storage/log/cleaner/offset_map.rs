@@ -169,8 +169,8 @@ impl OffsetMap {
     }
 }
 
-/// Returns true if the slot is empty or has this hash. The operators are those without a branch, because the outcome is
-/// hard to predict.
+/// Returns true if the slot is empty or has this hash. Uses `|` and `&` instead of `||` and `&&`, to avoid branches
+/// that the processor would often mispredict.
 fn ends_search(slot: &[u64; 3], hash: KeyHash) -> bool {
     (slot[2] == 0) | ((slot[0] == hash[0]) & (slot[1] == hash[1]))
 }
