@@ -1,18 +1,22 @@
 //! Decides which of the source's ACLs on topics a mirror copies.
 //!
-//! An ACL that covers a running copy is always copied. But an ACL need not cover any topic. The schema registry checks
-//! the rights on a subject such as `com.example.Order` as if it were a topic, and a prefix may be meant for topics that
-//! are created later. Such an ACL is copied too.
+//! An ACL is copied if it covers a topic that the mirror is copying.
 //!
-//! The remaining ACLs cover only other topics, and would change rights that the mirror must leave alone. For example, a
-//! denial that locks old producers out of the source must not follow their topic after its promotion. The operator is
-//! told of these ACLs if they may matter here.
+//! An ACL may also cover no topic at all. The schema registry checks the rights on a subject such as
+//! `com.example.Order` as if the subject were a topic, and a prefix may be meant for topics that are created later. An
+//! ACL without a topic is copied only while the mirror is responsible for the subjects or topics that it may cover.
+//!
+//! An ACL that covers only topics which the mirror is not copying would change rights that the mirror must leave alone.
+//! For example, a denial that locks old producers out of the source must not lock them out of the promoted topic here.
+//! The operator is told of the ACLs that are not copied, if they may matter here.
 
 use std::collections::BTreeSet;
 
 use model::InternalTopic;
 
 use crate::{Filter, State};
+
+const SCHEMAS: &str = InternalTopic::Schemas.name();
 
 /// The names that an ACL covers.
 #[derive(Clone, Copy, Debug)]
@@ -60,7 +64,7 @@ impl AclScope<'_> {
 }
 
 impl<'a> AclTopics<'a> {
-    /// Starts without any topics. `filter` selects the mirror's topics. For the flag, see
+    /// Starts without any topics. `filter` selects the mirror's topics. The second argument is the mirror's
     /// [`Definition::copies_acls_without_topic`](crate::Definition::copies_acls_without_topic).
     pub fn new(filter: &'a Filter, copies_acls_without_topic: bool) -> Self {
         Self {
@@ -77,7 +81,7 @@ impl<'a> AclTopics<'a> {
 
     /// Adds a topic of this cluster. `state` is `None` unless the topic belongs to this mirror.
     pub fn add_here(&mut self, name: &'a str, state: Option<State>) {
-        self.has_schemas |= state.is_some() && name == InternalTopic::Schemas.name();
+        self.has_schemas |= state.is_some() && name == SCHEMAS;
         let names = match state {
             Some(State::Mirroring) => &mut self.running,
             Some(State::Paused) => &mut self.paused,
@@ -94,9 +98,14 @@ impl<'a> AclTopics<'a> {
         }
     }
 
-    /// Decides on an ACL.
+    /// Returns true if the ACL covers a topic that the mirror is copying.
+    pub fn covers_running_copy(&self, scope: AclScope<'_>) -> bool {
+        scope.covers_any(&self.running)
+    }
+
+    /// Decides whether to copy an ACL, judging by the names that it covers.
     pub fn choose(&self, scope: AclScope<'_>, is_denial: bool) -> AclChoice {
-        if scope.covers_any(&self.running) {
+        if self.covers_running_copy(scope) {
             return AclChoice::Copy;
         }
         if scope.covers_any(&self.promoted) {
@@ -114,7 +123,7 @@ impl<'a> AclTopics<'a> {
                 // The prefix may also cover subjects, or topics that the mirror will select later.
                 AclScope::Prefixed(prefix) => self.has_schemas || self.filter.takes(prefix),
                 AclScope::Literal("*") => true,
-                // The topic's subjects are copied, and without the denial a wider right would open them.
+                // The topic's subjects arrive with `_schemas`. Without the denial, a right on `*` would open them.
                 AclScope::Literal(_) => self.has_schemas && is_denial,
             };
             if may_matter {
@@ -125,8 +134,25 @@ impl<'a> AclTopics<'a> {
         if scope.covers_any(&self.own) {
             return AclChoice::Report("it covers a topic here that does not belong to the mirror");
         }
+        self.choose_without_topic(scope)
+    }
+
+    /// Decides on an ACL that covers no topic of either cluster, and so is meant for subjects or for future topics.
+    fn choose_without_topic(&self, scope: AclScope<'_>) -> AclChoice {
         if !self.copies_acls_without_topic {
             return AclChoice::Report("it covers no topic, and an earlier release has stored this mirror");
+        }
+        // In these two cases the subjects here belong to this cluster, so the source must not decide who may use them.
+        if self.own.contains(SCHEMAS) {
+            return AclChoice::Report("it covers no topic, and may cover this cluster's own subjects");
+        }
+        if self.promoted.contains(SCHEMAS) {
+            return AclChoice::Report("it covers no topic, and may cover subjects of the promoted _schemas");
+        }
+        // A mirror without `_schemas` brings no subjects, so it needs only the ACLs of topics that it will select.
+        let (AclScope::Literal(name) | AclScope::Prefixed(name)) = scope;
+        if !self.has_schemas && !self.filter.takes(name) {
+            return AclChoice::Report("it covers no topic, and the mirror does not select that name");
         }
         AclChoice::Copy
     }
@@ -193,6 +219,38 @@ mod tests {
         assert!(outcome(&topics, Prefixed("hr."), false).ends_with("does not select"));
         assert!(outcome(&topics, Literal("hr.pay"), true).ends_with("does not select"));
         assert_eq!(outcome(&topics, Literal("hr.pay"), false), "ignored");
+    }
+
+    #[test]
+    fn an_acl_without_a_topic_is_copied_only_while_the_subjects_follow_the_source() {
+        let filter = filter();
+        for (state, expected) in [
+            (Some(State::Mirroring), "copied"),
+            (Some(State::Paused), "copied"),
+            (Some(State::Stopping), "the promoted _schemas"),
+            (Some(State::Stopped), "the promoted _schemas"),
+            (None, "own subjects"),
+        ] {
+            let mut topics = topics(&filter, true);
+            topics.add_here("_schemas", state);
+            for is_denial in [false, true] {
+                let found = outcome(&topics, Prefixed("com."), is_denial);
+                assert!(found.ends_with(expected), "{state:?}: {found}");
+                assert_eq!(outcome(&topics, Prefixed("team."), is_denial), "copied");
+            }
+        }
+    }
+
+    #[test]
+    fn without_the_schemas_an_acl_without_a_topic_needs_a_selected_name() {
+        let filter = Selection { include: vec!["orders.*".into(), "_schemas".into()], exclude: Vec::new() };
+        let filter = filter.filter().unwrap();
+        let mut topics = AclTopics::new(&filter, true);
+        assert_eq!(outcome(&topics, Prefixed("orders.eu."), false), "copied");
+        assert!(outcome(&topics, Prefixed("com."), false).ends_with("does not select that name"));
+        assert!(outcome(&topics, Literal("com.example.Order"), false).ends_with("does not select that name"));
+        topics.add_here("_schemas", Some(State::Mirroring));
+        assert_eq!(outcome(&topics, Prefixed("com."), false), "copied");
     }
 
     #[test]

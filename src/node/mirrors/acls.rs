@@ -3,8 +3,8 @@
 //!
 //! An operator may also stop producers at the source with a denial. Such a *fence* looks like any other denial, and
 //! copying it would block the producers here too. So a denial of Write is copied only if it takes no right away here:
-//! together with a new topic, or before the principal is allowed to write. The other denials are reported to the
-//! operator.
+//! either its topic has just been created, or its principal is not yet allowed to write. Any other denial of Write is
+//! reported to the operator.
 
 use std::collections::BTreeSet;
 
@@ -25,7 +25,7 @@ const ANY: i8 = 1;
 const CHUNK: usize = 1_000;
 /// The maximum number of ACLs that a description of the mirror names.
 const MAX_DESCRIBED: usize = 50;
-/// The start of the steward's problem if ACLs cannot be copied.
+/// The prefix of the problem that a mirror reports if it cannot copy the ACLs.
 pub const PROBLEM: &str = "ACLs: ";
 
 pub async fn all_of(cluster: &mut Cluster) -> Result<Vec<AclCreation>> {
@@ -85,12 +85,27 @@ fn may_be_fence(denial: &AclCreation, present: &[AclCreation]) -> bool {
     if denial.operation != AclOperation::Write as i8 || !is_about_writing(denial, AclPermissionType::Deny) {
         return false;
     }
+    present.iter().any(|acl| is_about_writing(acl, AclPermissionType::Allow) && overlaps(acl, denial))
+}
+
+/// Returns true if both ACLs apply to some principal on some resource. Their operations and hosts are not compared.
+fn overlaps(one: &AclCreation, other: &AclCreation) -> bool {
     let is_everyone = |acl: &AclCreation| acl.principal.as_str() == "User:*";
-    present.iter().filter(|acl| is_about_writing(acl, AclPermissionType::Allow)).any(|allowance| {
-        let has_principal = allowance.principal == denial.principal || is_everyone(allowance) || is_everyone(denial);
-        let overlaps = covers(allowance, &denial.resource_name) || covers(denial, &allowance.resource_name);
-        allowance.resource_type == denial.resource_type && has_principal && overlaps
-    })
+    let shares_principal = one.principal == other.principal || is_everyone(one) || is_everyone(other);
+    let shares_name = covers(one, &other.resource_name) || covers(other, &one.resource_name);
+    one.resource_type == other.resource_type && shares_principal && shares_name
+}
+
+/// Returns true if `acl` must not be copied, because one of the `uncopied_denials` limits it at the source. For
+/// example, the source allows everybody to read the subject `hr.Salary`, but denies one user the prefix `hr.`. Copying
+/// only the allowance would let that user in.
+///
+/// An allowance on a topic that is being copied is never held back, because the topic's applications need it.
+fn lacks_its_denial(acl: &AclCreation, topics: &AclTopics<'_>, uncopied_denials: &[&AclCreation]) -> bool {
+    if is_denial(acl) || !is_on(acl, ResourceType::Topic) || topics.covers_running_copy(scope(acl)) {
+        return false;
+    }
+    uncopied_denials.iter().any(|denial| overlaps(acl, denial))
 }
 
 fn notice(acl: &AclCreation, text: String) -> Notice {
@@ -129,12 +144,12 @@ fn uncopied(acl: &AclCreation, reason: &str) -> Notice {
     notice(acl, format!("{rule}; that is not copied, because {reason}: `ottla acl add` adds it if it is needed here"))
 }
 
-/// How the ACLs differ after a pass.
+/// How the ACLs of the two clusters differ after one pass of [`Mirror::copy_acls`].
 #[derive(Default)]
 pub struct Differences {
     /// The denials that were not copied, and may matter here.
     uncopied_denials: BTreeSet<Notice>,
-    /// The same for the ACLs that allow something.
+    /// The ACLs that allow something, were not copied, and may matter here.
     uncopied_allowances: BTreeSet<Notice>,
     /// The ACLs that only this cluster has, and the denials that stop producers here.
     pub others: BTreeSet<Notice>,
@@ -154,7 +169,7 @@ impl Differences {
         self.uncopied_denials.iter().chain(&self.uncopied_allowances).cloned()
     }
 
-    /// Returns as many of those warnings as a description of the mirror has room for.
+    /// Returns as many warnings of [`Self::uncopied`] as a description of the mirror has room for.
     pub fn first_uncopied(&self) -> Vec<Notice> {
         let mut first = Vec::from_iter(self.uncopied().take(MAX_DESCRIBED));
         let more = self.uncopied_denials.len() + self.uncopied_allowances.len() - first.len();
@@ -214,6 +229,10 @@ impl Mirror {
             differences.others.insert(notice(acl, text));
         }
         let copied = present.iter().map(identity).collect_set();
+        let is_fence = |acl: &AclCreation| may_be_fence(acl, &present) && !is_for_new_topics(acl);
+        let mut uncopied_denials = Vec::from_iter(there.iter().filter(|acl| is_denial(acl)));
+        uncopied_denials.retain(|acl| !copied.contains(&identity(acl)));
+        uncopied_denials.retain(|acl| choose(acl) != AclChoice::Copy || is_fence(acl));
         let mut missing = Vec::new();
         for acl in &there {
             let is_missing = !copied.contains(&identity(acl));
@@ -225,8 +244,12 @@ impl Mirror {
                 }
                 AclChoice::Report(_) | AclChoice::Ignore => continue,
             }
+            if is_missing && lacks_its_denial(acl, &topics, &uncopied_denials) {
+                differences.add_uncopied(acl, uncopied(acl, "it overlaps a denial that is not copied"));
+                continue;
+            }
             let denial = || format!("the source denies {} to write to {}", acl.principal, acl.resource_name);
-            if is_missing && may_be_fence(acl, &present) && !is_for_new_topics(acl) {
+            if is_missing && is_fence(acl) {
                 let advice = "that is not copied, because it may be a fence: `ottla acl add` adds it if it is to stay";
                 differences.add_uncopied(acl, notice(acl, format!("{}; {advice}", denial())));
                 continue;
@@ -260,11 +283,51 @@ impl Mirror {
 }
 
 async fn create(here: &mut Cluster, mut acls: Vec<AclCreation>) -> Result<()> {
-    // Create the denials first. They have the lower permission code.
+    // Create the denials first, so that no allowance is ever in force without them. Deny has the lower code.
     acls.order_by_key(|acl| acl.permission_type);
     for chunk in acls.chunks(CHUNK) {
         let response = here.call(&CreateAclsRequest::default().with_creations(chunk.to_vec())).await?;
         response.results.iter().try_for_each(|it| error::check(it.error_code, it.error_message.as_deref()))?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::protocol::StrBytes;
+    use mirroring::Selection;
+
+    use super::*;
+
+    /// Returns an ACL for all operations. A name that ends with a dot is a prefix.
+    fn acl(permission: AclPermissionType, principal: &'static str, name: &'static str) -> AclCreation {
+        let pattern = if name.ends_with('.') { PatternType::Prefixed } else { PatternType::Literal };
+        AclCreation::default()
+            .with_resource_type(ResourceType::Topic as i8)
+            .with_resource_name(StrBytes::from_static_str(name))
+            .with_resource_pattern_type(pattern as i8)
+            .with_principal(StrBytes::from_static_str(principal))
+            .with_operation(AclOperation::All as i8)
+            .with_permission_type(permission as i8)
+    }
+
+    #[test]
+    fn an_allowance_without_a_topic_stays_behind_with_the_denial_that_limits_it() {
+        let filter = Selection { include: Vec::new(), exclude: Vec::new() }.filter().unwrap();
+        let mut topics = AclTopics::new(&filter, true);
+        topics.add_here("hr.news", Some(State::Mirroring));
+        let denial = acl(AclPermissionType::Deny, "User:analyst", "hr.");
+        for (principal, name, expected) in [
+            ("User:*", "hr.Salary", true),
+            ("User:analyst", "hr.bonus.", true),
+            ("User:shop", "hr.Salary", false),
+            ("User:*", "com.example.Order", false),
+            ("User:*", "hr.news", false),
+        ] {
+            let allowance = acl(AclPermissionType::Allow, principal, name);
+            assert_eq!(lacks_its_denial(&allowance, &topics, &[&denial]), expected, "{principal} on {name}");
+            assert!(!lacks_its_denial(&allowance, &topics, &[]));
+        }
+        assert!(!lacks_its_denial(&acl(AclPermissionType::Deny, "User:*", "hr.Salary"), &topics, &[&denial]));
+    }
 }
