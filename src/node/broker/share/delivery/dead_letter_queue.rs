@@ -53,7 +53,7 @@ pub(super) struct DeadLetterQueues {
 enum Failure {
     /// A leader or the controller is not available.
     Temporary,
-    /// The topic is a copy that its mirror has not opened yet.
+    /// The dead letter queue is a mirror's read-only copy, and the letters wait until it is promoted.
     Mirrored { topic: String, mirror: String },
     /// The configuration of the group, the topic or the ACLs does not permit the write.
     Permanent(String),
@@ -89,7 +89,7 @@ impl DeadLetterQueues {
     /// Writes one batch of dead letters, and returns the letters that need no further attempt:
     ///
     /// - on success, the letters that fitted into the batch, from the start of `letters`;
-    /// - after a temporary failure, or while the topic is a mirror's copy, none;
+    /// - after a temporary failure, or while the letters wait for the promotion of a mirrored queue, none;
     /// - if the configuration does not permit the write, the letters that were refused.
     pub async fn send(&self, led: &LedPartition, mut letters: Vec<DeadLetter>) -> Vec<DeadLetter> {
         let sent = self.send_batch(led, &mut letters).await;
@@ -150,7 +150,8 @@ impl DeadLetterQueues {
             self.peers.send(destination.leader, request, &has_moved).await.map_err(|_| Failure::Temporary)?;
         let partition = response.responses.first().and_then(|topic| topic.partition_responses.first());
         let code = partition.map(|partition| partition.error_code);
-        // Only a mirror's copy refuses records with this code. Its leader has not yet learned of the promotion.
+        // Only a mirror's read-only copy refuses records with this code. This broker has seen that the topic is no
+        // such copy, so the partition's leader has not yet learned of the promotion.
         if code == Some(ErrorCode::PolicyViolation.code()) {
             return Err(Failure::Temporary);
         }
@@ -182,9 +183,7 @@ impl DeadLetterQueues {
         if !get(ENABLE).is_some_and(|value| is_true(value)) {
             return refuse(&format!("does not have {ENABLE}=true"));
         }
-        if let Some(tag) = Tag::of(&published.image, name).filter(|tag| !tag.state.has_ended()) {
-            return Err(Failure::Mirrored { topic: name.clone(), mirror: tag.mirror.to_owned() });
-        }
+        check_mirror(name, Tag::of(&published.image, name), Tag::of(&published.image, &led.replica.id.topic))?;
         let max_bytes = get("max.message.bytes").and_then(|value| value.trim().parse().ok());
         let max_bytes = usize::try_from(max_bytes.unwrap_or(config.server.message_max_bytes)).unwrap_or(0);
         let partition = PartitionIndex(led.key.partition.0 % (topic.partitions.size() as i32).max(1));
@@ -251,6 +250,21 @@ fn count(letters: &[DeadLetter]) -> u64 {
     letters.iter().map(|letter| letter.offsets.end.0.abs_diff(letter.offsets.start.0)).sum()
 }
 
+/// Fails if the dead letter queue `topic` is a mirror's read-only copy. `queue` is the mirror's tag on that topic, and
+/// `consumed` is the tag on the topic that the group reads.
+///
+/// The letters wait for the queue's promotion, unless the consumed topic is a read-only copy too. A second site may
+/// read copies for years without promoting them, so waiting letters would stall the group for good. There the letters
+/// are dropped; the rejected records are still in the copy and at the source.
+fn check_mirror(topic: &str, queue: Option<Tag<'_>>, consumed: Option<Tag<'_>>) -> Result<(), Failure> {
+    let Some(queue) = queue.filter(|tag| !tag.state.has_ended()) else { return Ok(()) };
+    if consumed.is_some_and(|tag| !tag.state.has_ended()) {
+        let reason = format!("the topic {topic} is a mirror's copy, and so is the topic that the group reads");
+        return Err(Failure::Permanent(reason));
+    }
+    Err(Failure::Mirrored { topic: topic.to_owned(), mirror: queue.mirror.to_owned() })
+}
+
 /// Interprets the error code of a Produce or CreateTopics response.
 fn check(code: Option<i16>, topic: &str) -> Result<(), Failure> {
     use ErrorCode as E;
@@ -269,5 +283,43 @@ fn check(code: Option<i16>, topic: &str) -> Result<(), Failure> {
         | E::InvalidReplicationFactor
         | E::PolicyViolation) => Err(Failure::Permanent(format!("the topic {topic} cannot be written: {error}"))),
         _ => Err(Failure::Temporary),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use mirroring::State;
+    use model::{Timestamp, TopicId};
+
+    use super::*;
+
+    fn tag(state: State) -> Tag<'static> {
+        Tag {
+            mirror: "m",
+            state,
+            source_id: TopicId::default(),
+            since: Timestamp(0),
+            horizon: Timestamp(0),
+            may_lack_deletes: false,
+            is_orphan: false,
+            is_second_hand: false,
+        }
+    }
+
+    #[test]
+    fn letters_wait_for_a_mirrored_queue_unless_the_group_reads_a_copy() {
+        let outcome =
+            |queue: Option<State>, consumed: Option<State>| check_mirror("dlq.jobs", queue.map(tag), consumed.map(tag));
+        for queue in [Some(State::Mirroring), Some(State::Paused)] {
+            for consumed in [None, Some(State::Stopping), Some(State::Stopped)] {
+                assert!(matches!(outcome(queue, consumed), Err(Failure::Mirrored { .. })));
+            }
+            for consumed in [Some(State::Mirroring), Some(State::Paused)] {
+                assert!(matches!(outcome(queue, consumed), Err(Failure::Permanent(_))));
+            }
+        }
+        for queue in [None, Some(State::Stopped)] {
+            assert!(outcome(queue, Some(State::Mirroring)).is_ok());
+        }
     }
 }
