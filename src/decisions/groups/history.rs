@@ -51,7 +51,7 @@ pub(crate) enum Movement {
 }
 
 impl Movement {
-    /// Returns `None` for an event that does not change the members.
+    /// Returns `None` for an event in which no member joined or left.
     pub(crate) fn of(event: &GroupEvent) -> Option<Self> {
         /// Java's consumer includes this text in its reason for leaving after a missed poll (KIP-800).
         const POLL_TIMEOUT: &str = "poll timeout";

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use model::{Offset, Timestamp, TopicPartition};
 use wire::own_fields::UnreadAnswer;
 
-use super::rhythm::Rhythm;
+use super::rhythm::{Rhythm, Waiting};
 use super::{Finding, Kind, Question, Round, duration};
 use crate::ObservedGroup;
 
@@ -40,8 +40,8 @@ struct Lagging {
     has_record: bool,
     /// The last stable offset in the latest round.
     end: Offset,
-    /// How long the record at `skipped_to` has been waiting while the group had members. Once the members count as
-    /// hung, this time keeps growing even if they leave.
+    /// How long the record at `skipped_to` has been waiting while the group had members. Once the record has waited
+    /// for about `max.poll.interval.ms`, or has been reported, this time keeps growing even if the members leave.
     stalled_ms: i64,
 }
 
@@ -75,10 +75,14 @@ impl Progress {
         }
     }
 
-    /// Returns the longest time that a record had been waiting, in the partitions whose offsets have just advanced.
-    fn ended_pause_ms(&self, group: &ObservedGroup) -> i64 {
+    /// Returns what was waiting in the previous round. `group` has the committed offsets of the current round.
+    fn waiting(&self, group: &ObservedGroup) -> Waiting {
         let ended = self.lagging.iter().filter(|(at, it)| committed_in(group, at) > Some(it.committed));
-        ended.map(|(_, it)| it.stalled_ms).max().unwrap_or_default()
+        Waiting {
+            has_lag: self.has_lag(),
+            longest_ms: self.lagging.values().map(|it| it.stalled_ms).max().unwrap_or_default(),
+            pause_ms: ended.map(|(_, it)| it.stalled_ms).max().unwrap_or_default(),
+        }
     }
 
     pub(super) fn update(
@@ -89,14 +93,12 @@ impl Progress {
         elapsed_ms: i64,
     ) -> Vec<Finding> {
         self.poll_interval_ms = group.rebalance_timeout_ms.or(self.poll_interval_ms);
-        self.rhythm.update(group, self.ended_pause_ms(group), round);
+        self.rhythm.update(group, self.waiting(group), round);
         let limit_ms = self.rhythm.limit_ms(round.stall_ms);
-        // librdkafka leaves its group when the application hangs for `max.poll.interval.ms`, so a stall of that length
-        // must keep counting without members. Subtract three rounds, because a stall is noticed late.
-        let hung_ms =
-            self.poll_interval_ms.map_or(i64::MAX, |ms| i64::from(ms) - 3 * elapsed_ms).clamp(1, round.stall_ms);
-        // But members that leave during a usual pause were stopped, and did not hang.
-        let hung_ms = hung_ms.max(self.rhythm.usual_ms() * 5 / 4);
+        // librdkafka leaves its group when the application hangs for `max.poll.interval.ms`. So once a record has
+        // waited that long, the stall keeps counting without members. Subtract three rounds, because the count starts
+        // up to three rounds after the record was written.
+        let hung_ms = self.poll_interval_ms.map_or(i64::MAX, |ms| i64::from(ms) - 3 * elapsed_ms).clamp(1, limit_ms);
         let mut lagging = BTreeMap::new();
         let mut worst = BTreeMap::<Kind, Worst>::new();
         for (at, offset) in committed(group) {

@@ -3,8 +3,8 @@
 //! For example, Apache Iceberg's sink reads records at once, but commits their offsets only every five minutes.
 //!
 //! A *pause* is the time for which a record had been waiting when the group committed past it. The *usual* pause is the
-//! second longest of the last few, so that a single incident teaches nothing.
-//! Time without a record to read is no pause.
+//! second longest of the last eight, so that a single incident does not delay later warnings. A commit is *prompt* if
+//! it comes before any record was seen waiting. Time without a record to read is not a pause.
 
 use std::collections::VecDeque;
 
@@ -22,23 +22,35 @@ const LONGEST: i64 = 10;
 /// The latest pauses of a group.
 #[derive(Debug, Default)]
 pub(super) struct Rhythm {
-    /// The pauses in milliseconds, oldest first. A commit before any record was seen waiting has a pause of 0.
+    /// The pauses in milliseconds, oldest first. A prompt commit has a pause of 0.
     pauses: VecDeque<i64>,
     /// When the latest pause above 0 ended.
     latest_end: Timestamp,
     /// The sum of the committed offsets in the previous round. It changes when the group commits progress.
     sum_of_offsets: Option<i64>,
-    /// True if the previous round saw a commit with a pause of 0.
+    /// True if the latest commit was prompt.
     was_prompt: bool,
     /// True if the group's earlier pauses were lost with its previous coordinator.
     is_inherited: bool,
-    /// The time between the group's last commit at its previous coordinator and the first round here.
+    /// The time between the group's last commit at its previous coordinator and the first round on this broker. It
+    /// is reset to 0 if a round finds no lag, because the group may have had nothing to read during that time.
     unseen_ms: i64,
 }
 
+/// The records that were waiting for a group in the previous round.
+#[derive(Clone, Copy)]
+pub(super) struct Waiting {
+    /// True if any partition had lag.
+    pub(super) has_lag: bool,
+    /// The longest time that a record had been waiting, in any partition.
+    pub(super) longest_ms: i64,
+    /// The longest time that a record had been waiting, in the partitions whose offsets have advanced since.
+    pub(super) pause_ms: i64,
+}
+
 impl Rhythm {
-    /// Takes note of a round. `pause_ms` is the longest pause of the partitions whose offsets have just advanced.
-    pub(super) fn update(&mut self, group: &ObservedGroup, pause_ms: i64, round: &Round<'_>) {
+    /// Takes note of what the group has committed since the previous round.
+    pub(super) fn update(&mut self, group: &ObservedGroup, waiting: Waiting, round: &Round<'_>) {
         let offsets = || group.offsets.iter().flat_map(|(_, partitions)| partitions.values());
         let sum = offsets().fold(0_i64, |sum, it| sum.wrapping_add(it.offset.0));
         let Some(sum_before) = self.sum_of_offsets.replace(sum) else {
@@ -50,18 +62,27 @@ impl Rhythm {
             }
             return;
         };
-        let was_prompt = std::mem::take(&mut self.was_prompt);
+        if !waiting.has_lag {
+            self.unseen_ms = 0;
+        }
         if sum == sum_before {
             return;
         }
         let unseen_ms = std::mem::take(&mut self.unseen_ms);
-        if pause_ms > 0 {
-            self.add_pause(pause_ms + unseen_ms, round);
+        if waiting.pause_ms > 0 {
+            self.was_prompt = false;
+            // A short wait just after the coordinator has moved may be due to the move itself, so it is not extended.
+            let earlier_ms = if waiting.pause_ms >= round.stall_ms { unseen_ms } else { 0 };
+            self.add_pause(waiting.pause_ms + earlier_ms, round);
             return;
         }
-        self.was_prompt = true;
-        if was_prompt {
-            // The group commits in every round, so any earlier pauses were incidents.
+        // A commit is not prompt while a record waits in another partition. For example, one task of a sink may commit
+        // a record that has only just arrived, a moment before another task commits records that are minutes old.
+        if waiting.longest_ms > 0 {
+            return;
+        }
+        if std::mem::replace(&mut self.was_prompt, true) {
+            // Two prompt commits in a row show that the earlier pauses were incidents, and not the group's habit.
             self.pauses.clear();
             self.is_inherited = false;
         }
@@ -91,13 +112,13 @@ impl Rhythm {
     }
 
     /// Returns the usual pause, or 0 if there is none.
-    pub(super) fn usual_ms(&self) -> i64 {
+    fn usual_ms(&self, stall_ms: i64) -> i64 {
         let mut sorted = Vec::from_iter(self.pauses.iter().copied());
         sorted.order();
         let longest = sorted.pop().unwrap_or_default();
-        // Trust a single pause just after the coordinator has moved. Otherwise each restart of a broker would cause two
-        // false warnings instead of one.
-        if self.is_inherited && self.pauses.len() <= 2 {
+        // Just after the coordinator has moved, a single pause counts as usual if it was long enough to be reported.
+        // Otherwise each restart of a broker would cause two false warnings instead of one.
+        if self.is_inherited && self.pauses.len() <= 2 && longest >= stall_ms {
             return longest;
         }
         sorted.pop().unwrap_or_default()
@@ -105,6 +126,6 @@ impl Rhythm {
 
     /// Returns how long a record may wait before the group counts as stalled. The group may miss one usual commit.
     pub(super) fn limit_ms(&self, stall_ms: i64) -> i64 {
-        stall_ms.max(2 * self.usual_ms())
+        stall_ms.max(2 * self.usual_ms(stall_ms))
     }
 }

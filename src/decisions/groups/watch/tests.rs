@@ -51,6 +51,13 @@ impl Scene {
         self.group = with_offset(&self.group, offset);
     }
 
+    /// Commits the first offset in the topic `t`, and the second in a topic `u` that has the same log.
+    fn commit_both(&mut self, offsets: [i64; 2]) {
+        let of_second = with_offset(&self.group, offsets[1]).offsets.remove(0).1;
+        self.commit(offsets[0]);
+        self.group.offsets.push(("u".into(), of_second));
+    }
+
     /// Writes a record, lets it wait for `rounds`, and commits it. Returns true if the group was called stalled.
     fn pause(&mut self, rounds: usize) -> bool {
         self.log.push(true);
@@ -269,13 +276,8 @@ fn idle_times_and_very_long_pauses_teach_no_rhythm() {
 #[test]
 fn partitions_that_wait_at_the_same_time_make_one_pause() {
     let mut scene = Scene::new("rr", 0);
-    let commit = |scene: &mut Scene, offsets: [i64; 2]| {
-        let of_second = with_offset(&scene.group, offsets[1]).offsets.remove(0).1;
-        scene.commit(offsets[0]);
-        scene.group.offsets.push(("u".into(), of_second));
-    };
     for (offsets, rounds) in [([0, 0], 20), ([1, 0], 2), ([1, 1], 3)] {
-        commit(&mut scene, offsets);
+        scene.commit_both(offsets);
         scene.rounds(rounds);
     }
     assert_eq!(scene.rounds(1).len(), 1);
@@ -294,11 +296,53 @@ fn a_new_coordinator_warns_falsely_at_most_once() {
 }
 
 #[test]
-fn a_group_that_is_stopped_during_its_usual_pause_is_not_stalled() {
+fn a_new_coordinator_learns_nothing_from_idle_time_or_a_short_pause() {
+    for (idle_rounds, first_pause, reported_pause) in [(3, 4, 5), (0, 4, 5), (3, 5, 8)] {
+        let mut scene = Scene::new("", 0);
+        // The last commit was at the time 0.
+        scene.now = Timestamp(20 * ROUND_MS);
+        scene.group.coordinated_since = scene.now;
+        scene.rounds(idle_rounds);
+        scene.pause(first_pause);
+        assert!(scene.pause(reported_pause), "after {idle_rounds} idle rounds and a pause of {first_pause}");
+    }
+}
+
+#[test]
+fn two_prompt_commits_clear_past_incidents_however_far_apart() {
     let mut scene = Scene::new("", 0);
-    scene.pauses(&[10, 10]);
-    scene.log.push(true);
-    scene.rounds(9);
-    scene.group.members.clear();
-    assert!(scene.rounds(50).is_empty());
+    scene.pauses(&[20, 20]);
+    for _ in 0..2 {
+        scene.pause(1);
+        scene.rounds(10);
+    }
+    assert!(scene.pause(5));
+}
+
+#[test]
+fn commits_of_fresh_records_are_not_prompt_while_another_partition_waits() {
+    let mut scene = Scene::new("", 0);
+    for is_reported in [true, true, false, false] {
+        let waiting = scene.log.len() as i64;
+        let mut messages = Vec::new();
+        for rounds in [5, 4, 1] {
+            scene.log.push(true);
+            scene.commit_both([waiting, scene.log.len() as i64]);
+            messages = scene.rounds(rounds);
+        }
+        assert_eq!(messages.len(), usize::from(is_reported));
+    }
+}
+
+#[test]
+fn a_group_that_leaves_during_its_usual_pause_is_stalled_only_if_it_may_have_hung() {
+    for (poll_interval_ms, warnings) in [(100_000, 1), (300_000, 0)] {
+        let mut scene = Scene::new("", 0);
+        scene.group.rebalance_timeout_ms = Some(poll_interval_ms);
+        scene.pauses(&[10, 10]);
+        scene.log.push(true);
+        assert!(scene.rounds(10).is_empty());
+        scene.group.members.clear();
+        assert_eq!(scene.rounds(50).len(), warnings, "{poll_interval_ms}");
+    }
 }
