@@ -141,7 +141,7 @@ impl ClientTelemetry {
         for (id, client) in clients {
             let subscription = ClientSubscription::of(*id, &client.info, subscriptions);
             if subscription != client.subscription {
-                // A client without a subscription stops pushing, so no later push would end its series.
+                // A client without a subscription stops pushing, so its last values would never be replaced.
                 let goes_on_pushing = !subscription.metrics.is_empty();
                 let pushed = if goes_on_pushing { std::mem::take(&mut client.pushed) } else { Pushed::default() };
                 *client = Client { pushed, ..Client::new(client.info.clone(), subscription, client.last_seen) };
@@ -249,8 +249,8 @@ impl ClientTelemetry {
 }
 
 impl State {
-    /// Forgets the clients that have gone silent. Also forgets the metrics of a client that still sends requests, but
-    /// has not pushed successfully for as long.
+    /// Forgets the clients that have gone silent. If a client still sends requests, but has not pushed successfully
+    /// within its expiry time, forgets only its metrics.
     fn expire(&mut self, now: Timestamp) {
         self.clients.retain(|_, client| now.ms_since(client.last_seen) <= client.expiry_ms());
         for client in self.clients.values_mut() {
@@ -341,7 +341,8 @@ impl Client {
 
 impl Pushed {
     /// Replaces the metrics with those of the next push, and keeps at most `room` series. A series that the push lacks
-    /// ends, such as the lag of a partition that a consumer has given away. A delta is added to the previous value.
+    /// is removed: for example, the lag of a partition that is no longer assigned to the consumer. A value that is sent
+    /// as a delta is added to the previous value.
     fn replace(&mut self, decoded: Decoded, room: usize, now: Timestamp) {
         let before = std::mem::take(&mut self.series);
         self.time = now;

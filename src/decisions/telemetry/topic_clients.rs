@@ -10,16 +10,26 @@ use crate::traffic::{Counted, Window};
 /// The maximum number of clients tracked per topic. At the limit, a new client replaces the client with the least
 /// recent traffic (see `Usage::weight`).
 const MAX_CLIENTS: usize = 50;
+/// The usual minimum time between two replacements in a full list, in milliseconds (see `List::admits`).
+const REPLACEMENT_INTERVAL_MS: i64 = 100;
 /// The maximum length of a stored client id or principal, in bytes.
 const MAX_TEXT: usize = 200;
 /// The length of the time windows in which traffic is counted, in milliseconds. Rates cover the current and the
 /// previous window.
 const INTERVAL_MS: i64 = 30_000;
 
-/// The producers or the consumers of a topic. Recording a request of a known client takes only a read lock on the
-/// list, and the lock of that client's entry.
+/// The producers or the consumers of a topic. A request takes the write lock on the list only to add its client.
 #[derive(Debug, Default)]
-pub struct TopicClients(RwLock<Vec<Tracked>>);
+pub struct TopicClients(RwLock<List>);
+
+#[derive(Debug, Default)]
+struct List {
+    clients: Vec<Tracked>,
+    /// When the newest client was added.
+    added_at: Timestamp,
+    /// The size of the request that added the newest client.
+    added_bytes: u64,
+}
 
 #[derive(Debug)]
 struct Tracked {
@@ -43,9 +53,9 @@ struct Usage {
     /// The bytes of the last three minutes. The windows of all clients of a topic start at the same time, so that their
     /// rates add up to the topic's rate.
     traffic: Window,
-    /// The client's bytes, halved at the end of each interval. When the list of clients is full, a
-    /// new client replaces the one with the lowest weight, and inherits that weight. This is the Space-Saving
-    /// algorithm: with 50 entries, a client with more than a fiftieth of the bytes always stays in the list.
+    /// The client's bytes, halved at the end of each window. When the list of clients is full, a new client replaces
+    /// the one with the lowest weight, as in the Space-Saving algorithm. The new client inherits that weight, so that
+    /// it is not always the next to be replaced.
     weight: u64,
 }
 
@@ -86,28 +96,52 @@ pub struct Amount {
 impl TopicClients {
     /// Counts what a request wrote or read. `now` must always come from the same monotonic clock.
     pub fn record(&self, client: ClientIdentity<'_>, amount: Amount, now: Timestamp) {
-        if let Some(known) = self.0.read().iter().find(|tracked| tracked.is(client)) {
+        let list = self.0.read();
+        if let Some(known) = list.clients.iter().find(|tracked| tracked.is(client)) {
             known.usage.lock().add(amount, now);
             return;
         }
-        let mut all = self.0.write();
-        // Look again: another request of this client may have added the entry while we waited for the write lock.
-        if let Some(known) = all.iter_mut().find(|tracked| tracked.is(client)) {
-            known.usage.get_mut().add(amount, now);
-            return;
+        let is_admitted = list.admits(amount, now);
+        drop(list);
+        if is_admitted {
+            self.0.write().add(client, amount, now);
         }
-        let origin = all.first_mut().map_or(now, |tracked| tracked.usage.get_mut().traffic.origin);
-        let mut usage = Usage::new(origin, now);
-        if all.len() >= MAX_CLIENTS {
-            usage.weight = remove_lightest(&mut all, now);
-        }
-        usage.add(amount, now);
-        all.push(Tracked::new(client, usage));
     }
 
     /// Returns the clients, in no particular order.
     pub fn list(&self, now: Timestamp) -> Vec<TopicClient> {
-        self.0.read().iter().map(|tracked| tracked.describe(now)).collect()
+        self.0.read().clients.iter().map(|tracked| tracked.describe(now)).collect()
+    }
+}
+
+impl List {
+    /// Returns true if a request of `amount` may add its client to the list.
+    ///
+    /// If a topic has hundreds of clients, most requests come from clients that are not listed, and replacing an entry
+    /// for each request would be slow. So a full list takes a new client only a few times a second. A request that is
+    /// over twice as large as the last one admitted need not wait. Otherwise a busy client that sends few large
+    /// requests would rarely get in among the many small requests of other clients.
+    fn admits(&self, amount: Amount, now: Timestamp) -> bool {
+        self.clients.len() < MAX_CLIENTS
+            || now.ms_since(self.added_at) >= REPLACEMENT_INTERVAL_MS
+            || amount.bytes > self.added_bytes.saturating_mul(2)
+    }
+
+    fn add(&mut self, client: ClientIdentity<'_>, amount: Amount, now: Timestamp) {
+        // Look again: another request of this client may have added the entry while we waited for the write lock.
+        if let Some(known) = self.clients.iter_mut().find(|tracked| tracked.is(client)) {
+            known.usage.get_mut().add(amount, now);
+            return;
+        }
+        let origin = self.clients.first_mut().map_or(now, |tracked| tracked.usage.get_mut().traffic.origin);
+        let mut usage = Usage::new(origin, now);
+        if self.clients.len() >= MAX_CLIENTS {
+            usage.weight = remove_lightest(&mut self.clients, now);
+        }
+        usage.add(amount, now);
+        self.clients.push(Tracked::new(client, usage));
+        self.added_at = now;
+        self.added_bytes = amount.bytes;
     }
 }
 
@@ -264,6 +298,19 @@ mod tests {
         let now = Timestamp(60_000);
         let busy = clients.list(now).into_iter().find(|it| it.client_id == "busy").unwrap();
         assert_eq!(busy.traffic(now), Counted { bytes: 40 * 200, measured_ms: 60_000 });
+    }
+
+    #[test]
+    fn a_full_list_takes_a_new_client_only_after_a_while_or_for_a_much_larger_request() {
+        let clients = TopicClients::default();
+        for client in 0..MAX_CLIENTS {
+            write(&clients, &client.to_string(), 1, 0);
+        }
+        let requests = [("early", 2, 0, false), ("large", 3, 0, true), ("later", 1, 1, true), ("next", 1, 1, false)];
+        for (client_id, records, seconds, is_listed) in requests {
+            write(&clients, client_id, records, seconds);
+            assert_eq!(recent(&clients, seconds).iter().any(|it| it.0 == client_id), is_listed, "{client_id}");
+        }
     }
 
     #[test]

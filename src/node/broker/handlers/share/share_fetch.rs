@@ -10,6 +10,7 @@ use replicas::read::Batches;
 use requests::FileSlice;
 use share::{Acknowledgement, Demand, FINAL_EPOCH, INITIAL_EPOCH, SessionPartition};
 use sorting::Collect as _;
+use telemetry::{Amount, ClientIdentity};
 use wire::messages::share_fetch::{
     AcquiredRecords, LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareFetchRequest, ShareFetchResponse,
     ShareFetchableTopicResponse,
@@ -155,6 +156,7 @@ fn response(node: &Node, context: &Context, (acknowledged, fetched): Results, lo
             Ok(None) => {}
             Ok(Some(delivered)) => {
                 node.note_served(context);
+                record_consumer(node, context, partition, &delivered.batches);
                 data.acquired_records = delivered.records.iter().map(acquired_records).collect();
                 *batches = Some(delivered.batches);
             }
@@ -191,6 +193,16 @@ fn response(node: &Node, context: &Context, (acknowledged, fetched): Results, lo
     let chunks = wire::fetch::share::encode(context, &response, records);
     let throttle_time = node.quotas.record_share_fetch(context, chunks.iter().map(Chunk::size).sum());
     HandlerResponse::throttled(HandlerResponse::Chunks(chunks), throttle_time)
+}
+
+/// Records the client as a consumer of the partition's topic, for `ottla cluster traffic`.
+fn record_consumer(node: &Node, context: &Context, (topic_id, index): SessionPartition, batches: &Batches) {
+    let Some(hosted) = node.replicas.partitions.get(topic_id, index) else { return };
+    let session = context.session();
+    let client =
+        ClientIdentity { client_id: context.client_id(), address: session.peer, principal: &session.principal };
+    let consumed = Amount { records: 0, bytes: batches.size() as u64 };
+    hosted.metrics.consumers.record(client, consumed, host::clock::uptime());
 }
 
 fn acquired_records(records: &share::AcquiredRecords) -> AcquiredRecords {

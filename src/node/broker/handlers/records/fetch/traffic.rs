@@ -12,7 +12,8 @@ impl Node {
     /// `ReplicationBytesOutPerSec`), and records the client as a consumer of the topic.
     pub(super) fn count_sent(&self, context: &Context, topic: &fetch::Topic<FileSlice>, params: &FetchParams) {
         let is_consumer = matches!(params.reader, Reader::Consumer { .. });
-        // A consumer whose rack has no replica reads from the leader, and so follows the leadership like any other.
+        // A consumer with `client.rack` stays with a replica in its rack when the leader changes. But if its rack has
+        // no replica, it reads from the leader, like a consumer without a rack.
         let stays_in_rack = params.client_rack.as_ref().is_some_and(|rack| rack.is_local);
         let mut consumed = Amount::default();
         let mut last_read = None;
