@@ -95,8 +95,8 @@ pub const BUGS: &[Bug] = &[
     Bug {
         name: "compaction-drops-new-tombstones",
         file: "src/io/storage/log/cleaner/record_filter.rs",
-        sound: "is_latest && !is_expired_tombstone",
-        broken: "is_latest && !is_expired_tombstone && !(PLANTED && record.value.is_none())",
+        sound: "if is_expired_tombstone {",
+        broken: "if is_expired_tombstone || (PLANTED && record.value.is_none()) {",
         finder: Finder::Cluster("a committed record is missing"),
     },
     Bug {
