@@ -235,6 +235,7 @@ impl PartitionStatus {
     pub fn lack(&self, end: i64, is_stable: bool) -> Option<String> {
         Some(match &self.progress.problem {
             Some(problem) => problem.clone(),
+            None if self.end + 1 == end => "1 offset is left to copy".to_owned(),
             None if self.end < end => format!("{} offsets are left to copy", end - self.end),
             None if self.end > end => "producers still write to the source".to_owned(),
             None if self.progress.source_end.is_none() => "its leader has not heard from the source yet".to_owned(),

@@ -111,6 +111,9 @@ pub(super) fn count(local: &LocalReplicas, partition: &Partition, end_before: Of
     let first = lost.start;
     let last = lost.end.plus(-1);
     tracing::warn!(partition = %partition.id, %first, %last, "dropped records with acks=1 or acks=0 that the next leader lacks");
-    let cause = format!("{} offsets, from {first} to {last}", lost.end.0 - first.0);
+    let cause = match lost.end.0 - first.0 {
+        1 => format!("1 offset, from {first} to {last}"),
+        count => format!("{count} offsets, from {first} to {last}"),
+    };
     Trouble::LostAcks.recurs(&partition.id, cause, HALF_OF_WARNING);
 }
