@@ -63,8 +63,8 @@ pub struct PartitionTraffic {
     pub leader: i32,
     /// The traffic that moves with the leadership.
     pub on_leader: Rates,
-    /// The bytes per second that consumers read from the replica in their own rack (KIP-392), by broker. These reads
-    /// stay in that rack whoever leads, so those on the leader are not part of `on_leader`.
+    /// The bytes per second that consumers read from the replica in their own rack (KIP-392), by broker. A change
+    /// of the leader does not move these reads. So `on_leader` leaves them out, even if the leader serves them.
     pub by_rack: BTreeMap<i32, i64>,
     /// The bytes per second that consumers read from each follower because they still take it for the leader.
     pub on_former_leaders: BTreeMap<i32, i64>,

@@ -150,8 +150,9 @@ impl Task {
         self.job.mirror.all.metadata.with_image(|image| skipped_to(image, &route.partition.id))
     }
 
-    /// Checks whether the gaps in these batches may have held a tombstone or marker that the copy needs. If so, asks
-    /// the controller to record that before the batches are appended.
+    /// Checks whether compaction at the source may have removed a tombstone or marker from these batches before the
+    /// copy got it. If so, the controller must note that the copy may lack deletes. Only then may the batches be
+    /// appended.
     pub(super) async fn check_deletes(
         &self,
         route: &Route,

@@ -42,7 +42,7 @@ struct Remains {
 /// damaged log. `controller` is the node's id if the node is a controller. The caller must hold the directory's lock.
 ///
 /// # Errors
-/// The quorum may still need the copy, or the disk has failed.
+/// The quorum may still need the damaged log, or the disk has failed.
 #[compiled_once]
 pub async fn set_damaged_copy_aside(
     log_dir: &Path,

@@ -58,7 +58,8 @@ pub(super) async fn watch(tier: &Tier) {
 }
 
 /// Checks that the store has the mark, the object that identifies it as the cluster's. A bucket's lifecycle rule may
-/// have removed the mark, so this writes it again if the store has every segment of a sample.
+/// have removed the mark, so this looks for a few of the cluster's segments. If the store has all of them, it is the
+/// right store, and the mark is written again.
 async fn check_or_restore(tier: &Tier) -> Result<(), TierError> {
     let checked = check(tier).await;
     // S3 denies access to a missing object unless the broker may list the bucket.
