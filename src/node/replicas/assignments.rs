@@ -55,9 +55,9 @@ impl Assignments {
     pub(crate) fn report_if_changed(&self, partition: &Partition, registered: &PartitionRegistration) {
         let Some(dir) = self.logs.dir_of(&partition.id) else { return };
         let target = partition.future().and_then(|future| future.directory());
-        // A replica that is corrupt, or is handing over its leadership, is reported as being in a lost directory,
-        // although its real directory is online. The controller then takes the replica offline, and elects another
-        // leader.
+        // A replica is reported as being in a lost directory if it is handing over its leadership, or if it is corrupt
+        // and not the only replica. Its real directory is online, but the report makes the controller take the replica
+        // offline, and elect another leader if this replica led.
         let directory = match partition.standing() {
             _ if partition.log().is_corrupt() && registered.replicas.len() > 1 => DirectoryId::LOST_DIR,
             Standing::Leaving => DirectoryId::LOST_DIR,

@@ -6,7 +6,7 @@
 //! |---|---|---|
 //! | yes | yes | It acknowledges acks=1 writes without waiting for the followers (`replication::lease`). |
 //! | no | yes | It acknowledges writes only once the ISR has the records. |
-//! | no | an in-sync follower does not | It refuses new writes to that follower's partitions, which are called *cut off* (`cut_off.rs`). |
+//! | no | an in-sync follower does not | It refuses new acks=1 and acks=all writes to that follower's partitions, which are called *cut off* (`cut_off.rs`). |
 //! | no | no follower does | It also fails the writes that are waiting, and sends its clients away. The broker is called *alone*. |
 //! | yes | some have told the voters that they cannot | It removes those followers from the ISR, or hands over its leadership (`followers.rs`). |
 

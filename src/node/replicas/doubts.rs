@@ -50,8 +50,8 @@ impl DoubtedReplicas {
         Self { metadata, logs, partitions, controller, short: Mutex::default(), objections: Mutex::default() }
     }
 
-    /// Checks whether a replica has lost its newest records, and if so, has the next heartbeat report that. Call this
-    /// after the replica's log was opened or truncated in leader epoch `epoch`.
+    /// Checks whether a replica has lost its newest records, and if so, notes that for [`DoubtedReplicas::report`].
+    /// Call this after the replica's log was opened or truncated in leader epoch `epoch`.
     pub(crate) fn check(&self, partition: &Partition, epoch: LeaderEpoch) {
         if partition.log().lost_end().is_some() {
             self.logs.note_not_intact(&partition.id);
@@ -62,7 +62,8 @@ impl DoubtedReplicas {
 
     /// Checks what a follower has fetched after it lost its newest records, which ended at `lost_end`. If the fetched
     /// records have a later leader epoch than the one in which the loss was noticed, they are new records that reuse
-    /// the offsets. The lost records will then not come back, so they are recorded as dropped.
+    /// the offsets. The lost records at those offsets will not come back, so the committed ones are recorded as
+    /// dropped.
     pub(crate) fn check_refill(&self, partition: &Partition, lost_end: Offset) {
         let Some(noticed_in) = self.short.lock().get(&partition.key()).copied() else { return };
         let log = partition.log();
@@ -94,8 +95,9 @@ impl DoubtedReplicas {
         self.objections.lock().remove(&partition.key());
     }
 
-    /// Lists the replicas that have lost committed records or refuse to truncate, for the next heartbeat. Returns
-    /// `None` if the controller has nothing to decide for this broker. Does not wait for a disk.
+    /// Lists, for the next heartbeat, the followers that refuse to truncate, and the replicas that have lost their
+    /// newest records but could still be elected. Returns `None` if the controller has nothing to decide for this
+    /// broker. Does not wait for a disk.
     pub fn report(&self) -> Option<Doubts> {
         let mut doubts = Doubts { short: self.trusted_but_short(), ..Default::default() };
         self.objections.lock().retain(|(topic, index), objection| {

@@ -4,9 +4,11 @@
 //! The directory is not taken offline, because it would then stay offline until a restart. Instead, its replicas are
 //! only reported as being in a lost directory (KIP-858), which makes any controller elect another leader.
 //!
-//! A handover loses no acknowledged record, even with acks=1, because the leader first waits until its followers have
-//! fetched all such records. Each later step also waits for evidence that the previous one is complete (see
-//! [`Standing`]). A leader with a damaged log (`unfit.rs`) or a full disk (`room.rs`) takes the same steps.
+//! Such a handover loses no acknowledged record, even with acks=1, because the leader first waits until its followers
+//! have fetched all such records. Each later step also waits for evidence that the previous one is complete (see
+//! [`Standing`]). A leader with a damaged log (`unfit.rs`) or a full disk (`room.rs`) takes the same steps, with one
+//! exception. If damage blocks commits or idempotent writes, the leader does not wait for its followers, so uncommitted
+//! acks=1 records can be lost.
 
 use std::sync::Arc;
 
@@ -216,8 +218,8 @@ fn can_hand_over_to(replicas: &ReplicaManager, partition: &Arc<Partition>, succe
         return false;
     }
     if partition.is_blocked_by_damage() {
-        // The followers cannot fetch past the damage in this log, so do not require them to be caught up. Any replica
-        // that can be elected is better than this leader.
+        // The followers may be unable to fetch past the damage in this log, so do not require them to be caught up. Any
+        // replica that can be elected is better than this leader.
         let mut eligible = registered.isr.iter().chain(&registered.elr).filter(|id| **id != registered.leader);
         return replicas.metadata.with_image(|image| eligible.any(|id| image.is_active(*id)));
     }

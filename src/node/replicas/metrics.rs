@@ -15,7 +15,7 @@ pub struct ReplicaMetrics {
     pub truncated_offsets: Counter,
     /// Number of repairs: segments that were repaired locally, and ranges of missing records that were copied back.
     pub repairs: Counter,
-    /// The size of those stretches.
+    /// The size of the records that repairs have copied back.
     pub repaired_bytes: Counter,
     /// Bytes that the scrubber and `ottla partition verify` have read.
     pub scrubbed_bytes: Counter,

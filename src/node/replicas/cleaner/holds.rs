@@ -66,8 +66,8 @@ impl Holds {
             if !is_stuck || since.elapsed_ms() < LONG_MS || stop.is_set() {
                 continue;
             }
-            // `replica` was lagging behind with its compaction when this log was last compacted. This log's next
-            // compaction may be weeks away, so ask the other replicas now whether `replica` still lags.
+            // `replica` was behind, or its progress was unknown, when this log was last compacted. This log's next
+            // compaction may be weeks away, so ask the other replicas now whether that is still so.
             let (least_compacted, without_report) = replicas.others.least_compacted(&partition).await;
             if replica.upto != Offset::NONE && without_report.contains(&replica.broker) {
                 if since.elapsed_ms() < usual_delay_of_kafka_ms(replicas, &partition) {

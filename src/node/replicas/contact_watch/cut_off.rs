@@ -1,9 +1,9 @@
 //! Finds the partitions that are *cut off*: their leader has lost contact with both the voters and an in-sync follower.
 //! That follower may have become the new leader.
 //!
-//! The leader of such a partition cannot acknowledge any write, so it refuses new writes instead of letting them wait.
-//! A producer uses one connection for all its partitions on a broker, and gets its responses in order, so a waiting
-//! write would hold up the writes to other partitions too.
+//! The leader of such a partition cannot acknowledge new writes, so it refuses those with acks=1 or acks=all instead of
+//! letting them wait. A producer uses one connection for all its partitions on a broker, and gets its responses in
+//! order, so a waiting write would hold up the writes to other partitions too.
 //!
 //! Reads continue. To the last surviving broker of a cluster, the loss of all other nodes looks the same as being cut
 //! off, and that broker should still serve its records.

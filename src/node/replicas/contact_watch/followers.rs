@@ -35,8 +35,9 @@ pub(super) struct LostFollowers {
 }
 
 impl LostFollowers {
-    /// Proposes to remove from their ISRs the followers that report that they cannot fetch. If no follower of a
-    /// partition can reach this broker, this broker should hand over its leadership instead. Returns those partitions.
+    /// Proposes to remove from their ISRs the followers that report that they cannot fetch. Returns the partitions
+    /// whose leadership this broker should hand over instead, because no in-sync follower can reach it and enough of
+    /// them would remain.
     pub(super) fn check(&mut self, replicas: &ReplicaManager, fetches: &Fetches) -> Vec<Arc<Partition>> {
         self.take_complaints(replicas);
         let before = std::mem::take(&mut self.before);

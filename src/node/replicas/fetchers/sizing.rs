@@ -5,9 +5,10 @@ use config::NodeConfig;
 const PROCESSORS_PER_FETCHER: usize = 8;
 /// The default is capped, because each fetcher takes a connection and a fetch session on its leader.
 const MAX_DEFAULT_FETCHERS: usize = 4;
-/// The default number of fetchers per leader is at most the memory limit divided by this size, because every fetcher
-/// may hold a full response in memory. The number of processors alone would mislead, because a container with little
-/// memory may see all processors of its host.
+/// The memory limit divided by this size caps the default number of fetchers per leader, because every fetcher may hold
+/// a full response in memory. The result is then rounded up, so that each log directory has at least one fetcher. The
+/// number of processors alone would be a poor guide, because a container with little memory may see all processors of
+/// its host.
 const MEMORY_PER_FETCHER: u64 = 1 << 30;
 const FREE_BUFFER_BYTES: u64 = 64 << 20;
 /// Free buffers take at most this fraction of a memory limit.

@@ -15,8 +15,9 @@ use tokio::sync::Notify;
 use super::{LeaderFetcher, LocalReplicas};
 use crate::partition::{Membership, Partition};
 
-/// How long a follower whose disk is full waits before its next fetch. It keeps fetching although it cannot append,
-/// because each response has the leader's log start offset, below which the follower may delete its records.
+/// How long a follower outside the ISR waits before its next fetch if its disk has no room. It keeps fetching although
+/// it cannot append, because each response has the leader's log start offset, below which the follower may delete its
+/// records.
 pub(super) const PAUSE: Duration = Duration::from_secs(3);
 /// The least time between two requests for the sizes of a leader's logs.
 const ASK_INTERVAL: Duration = Duration::from_millis(100);

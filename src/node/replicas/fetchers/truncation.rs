@@ -19,9 +19,10 @@ const HALF_OF_WARNING: Duration = Duration::from_secs(1_800);
 
 impl LeaderFetcher {
     /// Handles an order to truncate that a leader on Ottla 0.4.0 sends although the logs may agree. Such a leader
-    /// reports a divergence whenever its compaction has removed the offsets at which this log ends. The follower keeps
-    /// the records that it knows to be committed, and truncates only the later ones. `storage/log/divergence.rs`
-    /// explains why that is enough.
+    /// reports a divergence if this log ends in a gap that the leader's compaction has left before a later leader
+    /// epoch. The follower keeps the records that it knows to be committed, and truncates only the later ones
+    /// (`storage/log/divergence.rs` explains why that is enough). But if the topic allows unclean elections or is
+    /// mirrored, committed records may be dropped too.
     pub(super) fn truncate_uncommitted(&self, local: &LocalReplicas, partition: &Partition, order: Truncation) {
         let config = local.metadata.config();
         let settings =

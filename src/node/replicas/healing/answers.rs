@@ -5,7 +5,7 @@
 //! | the batches that a source has sent | when they are taken |
 //! |---|---|
 //! | They have this log's leader epochs, and skip no offsets unless the topic is compacted. | They are taken at once. |
-//! | They fit in the same way, but a mirror has copied them, and the replica that sent them has not committed them. | They are taken if no source has better ones. |
+//! | They fit in the same way, but a mirror may have copied them from a compacted topic, and the replica that sent them has not committed them. | They are taken if no source has better ones. |
 //! | They skip offsets, or are committed but have a leader epoch that this log does not know. | They are taken if all sources have answered, and none has records at the skipped offsets. |
 
 use std::io;
@@ -92,7 +92,7 @@ impl<'a> Answers<'a> {
     }
 
     /// Records what a source (another replica, remote storage or a local file) has answered. Returns the source's
-    /// batches if they fit exactly, so that no other source needs to be asked.
+    /// batches if they can be taken at once, without asking any other source.
     pub(super) fn add(&mut self, source: Source, answer: io::Result<Answer>, own: OwnLog) -> Option<Found> {
         match answer {
             Ok(Answer::Batches(batches, high_watermark)) => return self.add_batches(&batches, high_watermark, own),

@@ -1,5 +1,6 @@
 //! Deletes the `*.aside` files, in which a log keeps damaged or dropped records. A file is deleted when it is too old,
-//! when these files take too much space in total, or when the disk needs the space.
+//! when these files take too much space in total, or when the disk needs the space. While a file's log is still
+//! damaged, only the limit on the total size can apply to it.
 
 use std::sync::Arc;
 

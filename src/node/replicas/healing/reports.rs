@@ -49,9 +49,9 @@ impl Healing {
                 return None;
             }
             let mut extent = partition.extent();
-            // A replica with uncommitted batches from a mirror never reports that it is sure to have all its records.
-            // Such a replica may replace those batches with its leader's, by a truncation and then an append. If its
-            // process was killed between the two steps, it has lost records.
+            // A replica whose uncommitted batches may come from the mirror of a compacted topic never reports that it
+            // is sure to have all its records. Such a replica may replace those batches with its leader's, by a
+            // truncation and then an append. If its process was killed between the two steps, it has lost records.
             if !partition.has_mirrored_tail() {
                 extent.intact_min_isr = self.logs.intact_min_isr(&partition.id).unwrap_or(0).try_into().unwrap_or(0);
                 extent.was_found_empty = self.logs.was_found_empty(&partition.id);
@@ -63,9 +63,9 @@ impl Healing {
 }
 
 fn report(partition: &Partition) -> ReplicaReport {
-    // Damage goes through three stages: a verification finds it, its segment is marked as suspect, and its offsets are
-    // listed as missing (a hole). Read the stages in that order, so that the report does not miss damage that moves to
-    // the next stage while we read.
+    // Damage can go through three stages: a verification finds it, its segment is marked as suspect, and its offsets
+    // are listed as missing (a hole). Read the stages in that order, so that the report does not miss damage that moves
+    // to the next stage while we read.
     let (log, verification) = (partition.log(), partition.health.lock().verification.clone());
     let is_suspect = log.repair().has_suspects();
     let holes = log.repair().holes().into_iter().take(MAX_HOLES).map(|hole| {

@@ -139,8 +139,8 @@ impl ReplicaManager {
     }
 
     /// Handles a replica whose log has not been opened yet, because its disk is slow. If the disk has stalled and this
-    /// broker is the leader, it gives up the leadership. That is safe, because without a log it has acknowledged no
-    /// write.
+    /// broker is the leader, it gives up the leadership, provided that enough other replicas are in sync. That is safe,
+    /// because without a log it has acknowledged no write.
     fn log_not_ready(&self, at: &TopicPartition, it: &LogToOpen<'_>, postponed: &Postponed) {
         let key = (it.topic.id, it.index);
         if !postponed.contains(&key) {
@@ -277,8 +277,8 @@ impl ReplicaManager {
             && let Some(lost_end) = log.lost_end()
         {
             // This replica has lost its newest records, and has now caught up with its leader and joined the ISR. If
-            // some of the lost offsets have still not come back, the leader lacks them too. Record them as lost for
-            // good.
+            // some of the lost records were committed and have still not come back, the leader lacks them too. Record
+            // those as lost for good.
             log.give_up(log.end_offset()..self.logs.committed_below(&partition.id, lost_end), host::clock::now());
         }
         let is_added = registered.adding_replicas.contains(&self.metadata.id());
