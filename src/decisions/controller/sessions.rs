@@ -175,7 +175,8 @@ impl BrokerSessions {
     }
 
     /// Returns true if some other active broker has not been able to connect to `broker` since `broker` registered. If
-    /// `broker` became a leader now, a follower on that other broker could not fetch from it.
+    /// `broker` became a leader now, a follower on that other broker could not fetch from it. Always returns false once
+    /// `broker` has been unfenced for [`AWAIT_PEERS_MS`].
     pub(crate) fn awaits_peers(&self, image: &Image, broker: NodeId) -> bool {
         let Some(session) = self.brokers.get(&broker) else { return false };
         if session.unfenced_at.is_some_and(|at| self.elapsed - at >= AWAIT_PEERS_MS) {

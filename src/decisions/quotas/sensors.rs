@@ -27,7 +27,8 @@ pub(crate) struct Sensors<S> {
     /// The sensor count that triggers the next sweep for idle sensors.
     sweep_at: usize,
     swept: Option<Timestamp>,
-    /// The sensor that is shared by all clients that got none of their own, because the limit was reached.
+    /// The sensor that is shared by all clients of this shard that got none of their own, because the limit was
+    /// reached.
     overflow: Option<S>,
     /// The number of instances that share the limits equally.
     shards: usize,
@@ -46,8 +47,8 @@ impl<S> Sensors<S> {
     }
 
     /// Returns the sensor with these tags, and creates it if needed. If there is no room for another sensor, returns
-    /// the overflow sensor, which all clients without their own sensor share. `is_idle` returns true for sensors that
-    /// can be evicted without losing state.
+    /// this shard's overflow sensor, which all its clients without their own sensor share. `is_idle` returns true for
+    /// sensors that can be evicted without losing state.
     pub(crate) fn get(
         &mut self,
         tags: MetricTags,

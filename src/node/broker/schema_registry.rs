@@ -47,7 +47,8 @@ const PATIENCE: Duration = Duration::from_secs(20);
 /// The time limit for one decision, and for one call to the leader.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a request waits for an up-to-date answer. After that, this broker may answer from the schemas that it has
-/// in memory, although they may be stale. Only a successful answer is given this way, never an error.
+/// in memory, although they may be stale. Only a successful answer is given this way, never an error. A broker that is
+/// cut off from all others may answer from memory sooner, after [`FOLLOW_INTERVAL`].
 const STALE_AFTER: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(500);

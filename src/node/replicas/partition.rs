@@ -99,8 +99,8 @@ pub struct Partition {
     membership: Mutex<Membership>,
     /// The [`Standing`].
     standing: AtomicUsize,
-    /// True if the replica should have changed its role (leader or follower), but a write to its log is still in
-    /// progress and blocks the change. `role` is outdated meanwhile, and the replica neither leads nor follows.
+    /// True if the replica should have changed its role (leader or follower), but a write or a sync of its log is still
+    /// in progress and blocks the change. `role` is outdated meanwhile, and the replica neither leads nor follows.
     is_suspended: AtomicBool,
     contact: contact::Contact,
     syncs: syncs::Syncs,
@@ -288,8 +288,8 @@ impl Partition {
     }
 
     /// Returns how long a change of the role may wait for the writes in progress. There is no wait if an earlier
-    /// attempt has already timed out and suspended the replica. A suspended replica begins no new writes, so either the
-    /// lock is free by now, or the same write is still stalled.
+    /// attempt has already suspended the replica. A suspended replica begins no new appends, so either the lock is free
+    /// by now, or an earlier write or sync is still waiting for the disk.
     fn role_patience(&self) -> Duration {
         if self.is_suspended() {
             return Duration::ZERO;

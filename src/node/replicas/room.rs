@@ -3,7 +3,7 @@
 //!
 //! | in-sync replicas with room for the topic | what the leader does |
 //! |---|---|
-//! | There are enough ([`Replicas::needed`]). | It removes the followers without room from the ISR. If its own disk has no room, it hands over the leadership. |
+//! | There are enough ([`Replicas::needed`]). | It removes the followers without room from the ISR. If its own disk has no room, it hands over the leadership, provided that enough followers have plenty of room. |
 //! | There are too few. | It refuses producers and keeps its ISR. The high watermark can then reach the end of the log, so that records can be deleted. |
 //!
 //! A follower that reports nothing, such as Apache Kafka, counts as having room.

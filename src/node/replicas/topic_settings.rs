@@ -81,8 +81,8 @@ impl TopicSettings {
     }
 
     /// Switches off retention for a topic that a mirror copies. Its log start offset follows that of the source cluster
-    /// instead. Local retention could delete records that the source keeps, because config changes are copied later
-    /// than records, and because the segments here have other boundaries.
+    /// instead. Retention in this cluster could delete records that the source keeps, because config changes are copied
+    /// later than records, and because the segments here have other boundaries.
     ///
     /// The exception is a topic for which a rule forbids deleting the oldest records. Such a topic does not follow the
     /// source's log start offset, so it keeps its own retention.

@@ -250,7 +250,7 @@ impl Fetcher {
     }
 
     /// Starts or doubles the backoff after a failed fetch. The first failure in a series is logged at once. If the
-    /// failures continue for some seconds, each further reason is logged once.
+    /// failures continue for some seconds, each further reason is logged once, up to eight reasons in all.
     fn back_off(&mut self, reason: &str) {
         if let Some(incoming) = &mut self.incoming {
             incoming.wanted = false;

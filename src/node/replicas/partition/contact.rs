@@ -13,9 +13,9 @@ use super::{Partition, Role};
 const RENEWAL_MS: i64 = 1_000;
 
 pub(super) struct Contact {
-    /// The uptime until which this broker may acknowledge acks=1 writes without waiting for its followers, because the
-    /// voters have promised not to replace it early (its lease). The value is cached here so that most appends need no
-    /// broker-wide lock.
+    /// An uptime until which this broker may acknowledge acks=1 writes without waiting for its followers, because the
+    /// voters have promised not to replace it early (its lease). The lease may last longer. The value is cached here so
+    /// that most appends need no broker-wide lock.
     leased_until: AtomicI64,
     /// The end offset of the last records that this process has acknowledged *alone*, that is, without waiting for them
     /// to be committed.

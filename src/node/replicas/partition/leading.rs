@@ -51,8 +51,8 @@ pub enum LeaderAppendError {
 }
 
 impl Partition {
-    /// Waits for a turn (a permit) to write to the log's disk. A task must hold the permit while it changes the log as
-    /// the leader. Returns `None` if the leadership ends first; the change must then be rejected.
+    /// Waits for a turn (a permit) to write to the log's disk. A task must hold the permit while it appends to the log
+    /// as the leader. Returns `None` if the leadership ends first; the change must then be rejected.
     pub async fn write_turn(&self) -> Option<Turn> {
         if let Some(turn) = self.try_write_turn() {
             return Some(turn);
@@ -184,8 +184,8 @@ impl Partition {
     }
 
     /// Returns the outcome of an append with acks=1 or acks=0 that needs no further sync. Returns `None` while an
-    /// acks=1 append must wait. It waits if a follower lacks the records and this broker has no lease (the voters'
-    /// promise not to replace it early).
+    /// acks=1 append must wait. It waits if an in-sync follower lacks the records and this broker has no lease (the
+    /// voters' promise not to replace it early).
     pub(crate) fn acknowledged_alone(
         &self,
         end_offset: Offset,

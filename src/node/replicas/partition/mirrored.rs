@@ -56,9 +56,9 @@ impl Partition {
     /// never had a record stays empty, except that of `_schemas`: the schema registry needs the stop record to keep its
     /// ids apart from the source's.
     ///
-    /// `skipped_to` is the offset to which the mirror has jumped because the source had deleted the records below it.
-    /// Some replica may have started its log over at that offset, and would never fetch a record below it. So if this
-    /// log ends below `skipped_to`, it starts over there first.
+    /// `skipped_to` is the highest offset to which the mirror may have jumped because the source had deleted the
+    /// records below it. Some replica may have started its log over at that offset, and would never fetch a record
+    /// below it. So if this log ends below `skipped_to`, it starts over there first.
     ///
     /// # Errors
     /// The leader, the log or the topic's state has changed, the producers are not known yet, or the disk has failed.
@@ -97,9 +97,9 @@ impl Partition {
         log.repair().has_mirrored_tail() || self.is_compacted_copy(&log)
     }
 
-    /// Returns true if a mirror is copying this partition from a compacted topic, so that its batches may have offset
-    /// gaps from the source cluster. Returns false once the mirror has stopped, because everything that it copied is
-    /// committed by then.
+    /// Returns true if a mirror is copying this partition from a topic that is or was compacted, so that its batches
+    /// may have offset gaps from the source cluster. Returns false once the mirror has stopped, because everything that
+    /// it copied is committed by then.
     pub(super) fn is_compacted_copy(&self, log: &Log) -> bool {
         self.writers() != Writers::Clients && (log.repair().has_mirrored_tail() || log.config().compact)
     }

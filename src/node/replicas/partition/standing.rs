@@ -17,7 +17,7 @@ pub enum Standing {
     /// The leader waits for its followers to fetch all that it has acknowledged. The controller knows nothing yet.
     Draining,
     /// The broker is reporting the replica as offline. The controller may already have that report, and may elect a new
-    /// leader at any moment. This stage ends only when the metadata shows the replica as offline.
+    /// leader at any moment. This stage ends only when the metadata shows the replica as offline, or has removed it.
     Leaving,
     /// The metadata shows the replica as offline.
     Away,
@@ -56,9 +56,9 @@ impl Partition {
         if self.is_handing_over() && acks != Acks::All {
             return true;
         }
-        // A leader that has lost contact with the voters and a follower still accepts acks=0. Such a write has no
-        // response, so the only way to refuse it is to close the connection, which drops the records for other
-        // partitions too.
+        // A leader that has lost contact with the voters and a follower still accepts acks=0, as long as some broker
+        // fetches from it. Such a write has no response, so the only way to refuse it is to close the connection, which
+        // drops the records for other partitions too.
         if self.is_cut_off() && acks != Acks::None {
             return true;
         }

@@ -1,4 +1,4 @@
-//! Reads records from the local disk. This file alone decides whether a read needs a permit for the disk, whether it is
+//! Reads records from the local disk. This file decides whether such a read needs a permit for the disk, whether it is
 //! limited to the page cache, and whether its batches are checked for damage before they are sent.
 
 use model::Offset;

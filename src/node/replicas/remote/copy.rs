@@ -73,7 +73,8 @@ impl Copier {
         Ok(false)
     }
 
-    /// Deletes what an unfinished upload has left. If that fails, the objects stay until their retention ends.
+    /// Deletes what an unfinished upload has left. If that fails, expiry deletes the objects later. Unless the deletion
+    /// was recorded as started, expiry waits until their retention ends.
     pub async fn give_up(&mut self, Leadership { tier, partition, .. }: &Leadership) {
         if let Some(Unfinished::Uploading(segment)) = self.unfinished.take()
             && let Err(error) = deletion::abandon(tier, segment, &partition.metrics.remote).await

@@ -66,8 +66,8 @@ async fn check_or_restore(tier: &Tier) -> Result<(), TierError> {
     let Err(TierError::OtherStore(_) | TierError::Store(StoreError { kind: ErrorKind::Denied, .. })) = checked else {
         return checked;
     };
-    // The object that identifies the store is missing, so the remote segments may be gone too. Forget which of them
-    // this broker has seen in the store, so that local retention keeps what may be the only remaining data.
+    // The object that identifies the store is missing or denied, so the remote segments may be gone too. Forget which
+    // of them this broker has seen in the store, so that local retention keeps what may be the only remaining data.
     tier.topic.forget_sightings();
     if let Some(StoreClaim(id)) = tier.topic.claim()
         && let Ok((found @ 1.., sampled)) = sample(tier).await

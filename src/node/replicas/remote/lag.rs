@@ -31,7 +31,7 @@ impl Backlog {
     }
 }
 
-/// Reports a lasting failure while the leader's uploads are behind. Never returns.
+/// Reports a problem to `ottla cluster health` while the leader's uploads are behind. Never returns.
 pub(super) async fn watch(leadership: &Leadership) {
     let Leadership { tier, partition, .. } = leadership;
     let (mut backlog, mut trouble) = (Backlog::default(), None);

@@ -2,8 +2,8 @@
 //! it.
 //!
 //! That object is called the *mark* (`identity.rs`). A rule such as "delete objects after 30 days" would remove it, and
-//! all uploads would stop. The mark is rewritten only if it still exists: a store without it may be a wrong bucket, or
-//! a network share that is not mounted.
+//! nothing is uploaded while it is missing. The mark is rewritten only if it still exists: a store without it may be a
+//! wrong bucket, or a network share that is not mounted.
 
 use std::time::Duration;
 

@@ -32,7 +32,8 @@ pub(super) enum Obstacle {
 }
 
 /// Tells a log up to which offset local retention may delete. If the metadata lists uploaded segments beyond that
-/// offset, returns the reason why local retention may not delete them yet.
+/// offset, returns the reason why local retention may not delete them yet. A gap between remote segments is returned
+/// only on a follower.
 pub(super) fn advance(partition: &Partition, segments: &RemoteSegments) -> Option<Obstacle> {
     let log = partition.log();
     if !log.is_tiered() {

@@ -28,8 +28,8 @@ pub async fn download(
     let epochs = epochs.map_err(|error| reader.damaged(error))?;
     // A producer snapshot describes the state at the end of its segment, and the follower will fetch from there. So a
     // segment is usable only if its last record is part of the leader's log, and the leader's disk has the records
-    // after it. Both must be checked: after an unclean election, remote storage also has segments of a log that has
-    // diverged.
+    // after it. The first condition can fail because, after an unclean election, remote storage may also have segments
+    // of a log that has diverged.
     let usable = segments.all().filter(|it| {
         it.state == SegmentState::CopyFinished
             && (local_start.plus(-1)..=last_offset).contains(&it.end_offset)
