@@ -42,7 +42,7 @@ pub enum Command {
     Move(reassign::MoveArgs),
     /// Elects preferred leaders. With --unclean, elects the most complete replica for partitions that have no leader.
     Elect(elect::ElectArgs),
-    /// Checks all replicas for damage, waits until any damage is repaired, and compares the replicas with each other.
+    /// Checks all replicas for damage, waits for the repairs, and compares the replicas with each other.
     Verify(Selection),
     /// Skips damaged records that no replica can restore, so that consumers can read past them.
     Skip(skip::SkipArgs),

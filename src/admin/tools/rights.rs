@@ -44,8 +44,8 @@ pub async fn on_topic(cluster: &mut Cluster, topic: &str, operation: AclOperatio
     require(found.topic_authorized_operations, operation, ErrorCode::TopicAuthorizationFailed, &subject)
 }
 
-/// Checks that the client may perform an operation on a group. Brokers report a client's rights only for classic groups
-/// that exist.
+/// Checks that the client may perform an operation on a group. DescribeGroups reports a client's rights only for
+/// classic groups that exist.
 ///
 /// # Errors
 /// The client lacks the right, or the coordinator does not respond.

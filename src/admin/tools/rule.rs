@@ -51,7 +51,7 @@ pub struct RuleArgs {
     /// The topics to leave out. May be repeated.
     #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
     except: Vec<String>,
-    /// Forbids deleting the topics or their records, shortening their retention, and changing their cleanup policy.
+    /// Forbids deleting or trimming the topics, shortening their retention, and changing their cleanup policy.
     #[arg(long)]
     protected: bool,
     /// The minimum replication factor.

@@ -11,8 +11,8 @@ use crate::error::ToolError;
 use crate::partition::progress::bar;
 use crate::report;
 
-/// The most metadata records that one batch of steps may write. A controller refuses a request that writes more than
-/// 10,000 records, and this limit stays well below that.
+/// The most metadata records that one batch of steps may write. A single step that writes more is sent alone. A
+/// controller refuses a request that writes more than 10,000 records, and this limit stays well below that.
 const RECORDS_PER_REQUEST: usize = 1_000;
 
 /// Sends the steps from index `first` on, in batches. A real run stops after the first batch that has a failure. A dry

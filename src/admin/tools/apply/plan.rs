@@ -47,7 +47,7 @@ pub async fn plan(cluster: &mut Cluster, file: &File, prune: &Prune) -> Result<V
         Step::AddAcl(_) => 6,
         Step::RemoveAcl(acl) if acl.permission_type == AclPermissionType::Allow => 7,
         Step::RemoveAcl(_) => 8,
-        // Delete topics last, because only that cannot be undone.
+        // Delete topics last, because that cannot be undone.
         Step::DeleteTopic(_) => 9,
     });
     Ok(steps)

@@ -17,8 +17,8 @@ const MAX_NOTES: usize = 20;
 /// not asked about further ids.
 const MAX_UNKNOWN: usize = 1_000;
 
-/// Decodes records. A key or value that cannot be decoded is left as stored, and each cause of that is reported once on
-/// stderr. Decoding blocks the thread while a new schema is downloaded.
+/// Decodes records. A key or value that cannot be decoded is left as stored, and each cause of that is reported at most
+/// once on stderr. Decoding blocks the thread while a new schema is downloaded.
 #[derive(Debug)]
 pub struct RecordDecoder {
     pub decoders: Decoders,

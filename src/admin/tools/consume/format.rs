@@ -69,8 +69,8 @@ pub struct JsonRecord<'a> {
     /// The key's Avro type or Protobuf message.
     #[serde(skip_serializing_if = "Option::is_none")]
     key_type: Option<String>,
-    /// For each Avro union in the key, the branch that the record uses, keyed by JSON pointer. Unions of only null and
-    /// one other type are left out.
+    /// The branches that the Avro unions nested in the key use, keyed by JSON pointer. A union is left out if its value
+    /// is null, or if it has only one type besides null.
     #[serde(skip_serializing_if = "Option::is_none")]
     key_branches: Option<BTreeMap<String, String>>,
     /// The id or the guid of the schema that the value was decoded with.
@@ -79,8 +79,8 @@ pub struct JsonRecord<'a> {
     /// The value's Avro type or Protobuf message.
     #[serde(skip_serializing_if = "Option::is_none")]
     value_type: Option<String>,
-    /// For each Avro union in the value, the branch that the record uses, keyed by JSON pointer. Unions of only null
-    /// and one other type are left out.
+    /// The branches that the Avro unions nested in the value use, keyed by JSON pointer. A union is left out if its
+    /// value is null, or if it has only one type besides null.
     #[serde(skip_serializing_if = "Option::is_none")]
     value_branches: Option<BTreeMap<String, String>>,
     // `decoded_key` and `decoded_value` are declared only so that they appear in the JSON schema of the output. `write`

@@ -27,10 +27,10 @@ pub struct DescribedMirror {
     pub source_cluster_id: String,
     /// The mirror's settings, as options of `ottla mirror create`. `--from` and `--from-config` are left out.
     pub options: Vec<String>,
-    /// The total lag of the topics that have not stopped, in offsets; null if a lag is unknown, or if there is no such
-    /// topic.
+    /// The total lag of the topics that are `mirroring` or `paused`, in offsets; null if a lag is unknown, or if there
+    /// is no such topic.
     pub lag: Option<i64>,
-    /// The highest `lag_ms` of the topics that have not stopped.
+    /// The highest `lag_ms` of the topics that are `mirroring` or `paused`.
     pub lag_ms: Option<u64>,
     /// The time since the offsets of all groups were last copied; null if unknown.
     pub offsets_age_ms: Option<u64>,

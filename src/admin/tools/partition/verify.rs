@@ -74,7 +74,7 @@ enum ReplicaState {
     Repaired,
     /// The replica is damaged, and not repaired yet.
     Damaged,
-    /// The replica is damaged, and no other replica has the damaged records.
+    /// The replica is damaged, and no other replica has a good copy of the damaged records.
     Lost,
     /// The broker's release cannot check replicas.
     Unsupported,

@@ -47,7 +47,8 @@ use crate::configs::{Configs, Resource};
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Edit {
     /// The value does not count as an edit of the file, for one of these reasons: this node's previous file had it too,
-    /// it is already the newest value from any node's file, or the whole file is known to be outdated.
+    /// it is already the newest value from any node's file, a manual run of `ottla apply` has replaced it, or the whole
+    /// file is known to be outdated.
     None,
     /// A file has said the value before. This node may only be late in getting that file.
     Repeated,
@@ -309,8 +310,8 @@ impl Start {
     }
 
     /// Decides whether to add an ACL that is in the file but not in the cluster. Returns the reason to leave it out, or
-    /// `None` to add it. An allow ACL that someone has removed is not added again. A deny ACL may be, if an edit puts
-    /// it back into the file, because a deny ACL grants no access.
+    /// `None` to add it. An allow ACL is added only if no file has had it before. A deny ACL is also added if an edit
+    /// puts it back into the file, because a deny ACL grants no access.
     pub fn hold_acl(&self, entry: &str, denies: bool) -> Option<Reason> {
         match self.edit(entry, "") {
             Edit::None => Some(Reason::NotEdited),

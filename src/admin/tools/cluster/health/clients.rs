@@ -27,7 +27,7 @@ pub struct GroupWarning {
     pub client_id: Option<String>,
     /// The address of the member.
     pub host: Option<String>,
-    /// True if the group seems to be left over from a tool or a one-off job: it is idle, and its coordinator has never
+    /// True if the group seems to be left over from a tool or a one-off job: it is idle, and its coordinator has not
     /// seen it in use over a longer time.
     pub is_abandoned: bool,
     /// The warning in words.

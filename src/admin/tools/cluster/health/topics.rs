@@ -78,9 +78,9 @@ pub fn problems(partitions: &[PartitionState], configs: &Configs, context: &Cont
             let caused_by: Vec<i32> = absent.iter().copied().filter(|id| context.down.contains(id)).collect();
             let advice = context.advice(affected[0], &absent);
             let found = problem(severity, &subject, format!("{noun} {ids}: {message}"), advice);
-            // A problem with a `caused_by` is not printed, but only summarized in the lines about the brokers that are
-            // down. So leave `caused_by` empty if a replica also lags on a running broker, because that is a separate
-            // problem. An outage gets its `caused_by` in any case.
+            // A problem with a `caused_by` is usually not printed, but only summarized in the lines about the brokers
+            // that are down. So leave `caused_by` empty if a replica also lags on a running broker, because that is a
+            // separate problem. An outage is always printed, so it gets its `caused_by` in any case.
             let is_explained = severity == Outage || caused_by == absent;
             problems.push(if is_explained { Problem { caused_by, ..found } } else { found });
         }

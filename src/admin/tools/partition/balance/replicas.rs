@@ -73,9 +73,9 @@ impl<'a> Placement<'a> {
         }
     }
 
-    /// Returns the best size for a replica that moves from `from` to `to`. For example, if `from` has 4 replicas and 20
-    /// GB more than the average, it should give away replicas of 5 GB, which evens out both. The size that `to` should
-    /// receive is computed likewise. Returns the smaller of the two sizes, because less has to be copied.
+    /// Returns the best size for a replica that moves from `from` to `to`. For example, if `from` exceeds the average
+    /// by 4 replicas and by 20 GB, it should give away replicas of 5 GB, which evens out both. The size that `to`
+    /// should receive is computed likewise. Returns the smaller of the two sizes, because less has to be copied.
     fn ideal_size(&self, from: i32, to: i32) -> i64 {
         // Replicas may be unable to leave their rack, and the rack's brokers then cannot reach the cluster's average.
         // So a move within a rack aims for the rack's average.
