@@ -15,7 +15,7 @@ use crate::frames::{RequestSender, ResponseReceiver, open};
 use crate::{ChannelBuilder, Login, ResponseBuffers};
 
 /// If a peer has not confirmed its node id, a fetch error may mean that we have reached the wrong node. We then
-/// reconnect, but only if the connection is at least this old.
+/// reconnect if the connection is at least this old.
 const UNCONFIRMED_MS: u64 = 10_000;
 
 /// A connection to another node. The connection must be replaced after an I/O error or an invalid response. If a call
@@ -126,8 +126,8 @@ impl Connection {
 
     /// Returns true if this response suggests that we have reached the wrong broker. The caller should then reconnect,
     /// which resolves the host name again. Two conditions must hold. First, an error shows that the peer does not know
-    /// itself as the leader of a requested partition. Second, either the peer has not confirmed its node id, or its
-    /// host name has a new address.
+    /// itself as the leader of a requested partition. Second, either the peer has not confirmed its node id within
+    /// `UNCONFIRMED_MS`, or its host name has a new address.
     pub fn may_be_wrong_node_after(&self, response: &FetchResponse) -> bool {
         use ErrorCode::{NotLeaderOrFollower, UnknownLeaderEpoch, UnknownTopicId, UnknownTopicOrPartition};
         let not_led = [NotLeaderOrFollower, UnknownTopicId, UnknownTopicOrPartition].map(ErrorCode::code);

@@ -175,7 +175,7 @@ pub fn failures<T>(results: &Results<T>) -> Vec<(&TopicPartition, &ClientError)>
 /// error are left out, and recorded in [`Cluster::missing`]. `what` names the missing values in that record.
 ///
 /// # Errors
-/// A partition has an error that cannot be tolerated in this way. The message names the partition.
+/// A partition has an error that cannot be tolerated in this way. A Kafka error's message names the partition.
 pub fn tolerate<T>(
     cluster: &Cluster,
     what: &str,

@@ -164,7 +164,7 @@ impl Register {
         for (kind, entries) in &self.by_kind {
             for ((subject, _), entry) in entries {
                 let known_until = if entry.expires.is_some() { entry.last } else { now };
-                // Report these kinds at once, without waiting for `LASTING_MS`. They do not clear by themselves, and a
+                // Report these kinds at once, without waiting for `LASTING_MS`. They usually need an operator, and a
                 // rolling restart must see them in time to stop at the first affected node.
                 let is_immediate = matches!(
                     kind,

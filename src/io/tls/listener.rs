@@ -98,9 +98,9 @@ impl ListenerTls {
         troubles
     }
 
-    /// Predicts whether a running node would accept this key store and trust store in place of its current ones.
-    /// Returns a warning if the certificate seems to lack its chain: the node would refuse it, unless the current
-    /// certificate lacks its chain too.
+    /// Looks for faults in the certificate for which a running node would refuse it as a renewal. Does not report
+    /// problems with trust or host names. Returns a warning if the certificate seems to lack its chain: a node refuses
+    /// that if its current certificate has a chain.
     ///
     /// # Errors
     /// The certificate cannot work, whichever CAs the peers trust: for example, it has expired or has the wrong key

@@ -150,7 +150,7 @@ pub trait Pages: Send + Sync + 'static {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page {
     /// The HTTP status. With [`StatusCode::UNAUTHORIZED`], the response also asks for Basic authentication. A browser
-    /// is not asked, so that it shows the page instead of its own password dialog.
+    /// that requests one of the [`Pages`] is not asked, so that it shows the page instead of its own password dialog.
     pub status: StatusCode,
     /// The value of the `Content-Type` header.
     pub content_type: &'static str,

@@ -100,8 +100,8 @@ impl LogSummary {
         Some(self.epochs.get(position + 1).map_or(self.end, |(_, start)| *start))
     }
 
-    /// Returns the replica whose log is the most complete, and a flag. The flag is true if electing that replica loses
-    /// no record of the other logs that may have been committed.
+    /// Returns the replica whose log is the most complete, and a flag. The flag is true if that log has all records of
+    /// the other logs. A log does not count if it diverges and is judged not to have the committed records.
     ///
     /// `last_leader` is the partition's last leader, which once had all committed records. If several logs are equal,
     /// the last leader wins, or else the first in the list.

@@ -14,7 +14,7 @@ pub enum TransactionCheck {
     EpochOnly,
     /// The transaction must be open on the partition.
     Ongoing,
-    /// The leader has verified the transaction with its coordinator. The batch is accepted if this guard matches the
+    /// The leader verifies the transaction with its coordinator. The batch is accepted if this guard matches the
     /// producer's current verification, or if the transaction is already open on the partition. A marker for the
     /// producer cancels the verification, so the guard no longer matches after one is written.
     Verified(VerificationGuard),

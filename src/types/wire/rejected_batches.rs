@@ -12,8 +12,8 @@ use model::{ErrorCode, ProducerEpoch, ProducerId, Sequence};
 use parking_lot::Mutex;
 
 /// The maximum number of partitions for which a rejected batch is remembered. If the client retries on another
-/// connection, the entry is never removed, so we drop the older half of the entries at this limit. That is safe because
-/// an entry matters only while the batches that followed the rejected one are still in flight.
+/// connection, the entry is never removed, so we drop the older half of the entries at this limit. Those are rarely
+/// needed: an entry matters only while the batches that followed the rejected one are still in flight.
 const MAX_PARTITIONS: usize = 16_384;
 
 /// Remembers the partitions whose last batch on a connection was rejected. For each, it stores the error, and the

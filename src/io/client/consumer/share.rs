@@ -2,7 +2,7 @@
 //!
 //! The consumer acknowledges a record as accepted after it has delivered the record to its sink. Delivery is at least
 //! once: if a leader does not get the acknowledgement in time, it hands the record out again. Each such attempt counts
-//! towards the record's delivery limit, so the consumer never fetches more records than it is going to deliver.
+//! towards the record's delivery limit, so the consumer never asks for more records than it is going to deliver.
 
 mod acquired;
 mod member;

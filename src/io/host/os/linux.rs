@@ -56,10 +56,10 @@ pub(super) fn inode_and_birth(path: &std::path::Path) -> Option<(u64, std::time:
     Some((found.stx_ino, std::time::Duration::new(found.stx_btime.tv_sec.try_into().ok()?, found.stx_btime.tv_nsec)))
 }
 
-/// Returns an identifier that changes with every boot and every remount. It consists of the boot id and the inode
-/// number of the file system's directory in sysfs. ext4 and xfs create that directory at each mount, and sysfs gives
-/// each new directory a new inode number. The kernel's mount id would not work: mount ids are reused, and they change
-/// when a container restarts.
+/// Returns an identifier that changes with every boot, and when the file system is unmounted and mounted again. It
+/// consists of the boot id and the inode number of the file system's directory in sysfs. ext4 and xfs create that
+/// directory at each mount, and sysfs gives each new directory a new inode number. The kernel's mount id would not
+/// work: mount ids are reused, and they change when a container restarts.
 pub(super) fn cache_identity(path: &std::path::Path) -> Option<String> {
     use rustix::fs::{major, minor};
     use std::os::unix::fs::MetadataExt;

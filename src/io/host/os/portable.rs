@@ -19,9 +19,9 @@ pub(super) fn data_end(_: &File) -> Option<u64> {
     None
 }
 
-/// On macOS, `fsync` leaves the data in the drive's cache, so `sync_all` uses `F_FULLFSYNC` there. Network and virtual
-/// file systems do not support `F_FULLFSYNC`, so for them we fall back to `fsync`. We never fall back after an I/O
-/// error, because the data may be lost already.
+/// On macOS, `fsync` leaves the data in the drive's cache, so `sync_all` uses `F_FULLFSYNC` there. Some network and
+/// virtual file systems do not support `F_FULLFSYNC`, so for them we fall back to `fsync`. We never fall back after an
+/// I/O error, because the data may be lost already.
 pub(super) fn sync(file: &File, _: Durable) -> io::Result<()> {
     let is_refused = |error: &io::Error| {
         error.kind() == ErrorKind::Unsupported

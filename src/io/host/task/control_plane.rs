@@ -42,8 +42,8 @@ pub struct NodeRuntime {
 
 impl NodeRuntime {
     /// Starts both runtimes. The data plane, which serves clients, has one worker per processor. It has fewer if
-    /// `max_workers` or the operating system's limit on threads requires that. It starts more threads on demand, enough
-    /// to keep running even if all `disks` disks stall at once.
+    /// `max_workers` or the operating system's limit on threads requires that. It starts more threads on demand, up to
+    /// a fixed maximum, so that the reads and writes of all `disks` disks can wait at once.
     pub fn new(disks: usize, max_workers: Option<NonZeroUsize>) -> io::Result<Self> {
         let wanted = processors().min(max_workers.map_or(usize::MAX, NonZeroUsize::get));
         if let Some(max) = NonZeroUsize::new(affordable_workers(wanted)?) {

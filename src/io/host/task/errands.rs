@@ -91,7 +91,7 @@ impl Errands {
 }
 
 /// Returns true in a simulated process that has died. The tasks of such a process still finish their current polls, but
-/// the blocking calls in its queues will never start.
+/// the blocking calls in its queues may never start.
 fn is_process_dead() -> bool {
     if_simulated!(process => !process.is_alive());
     false

@@ -11,7 +11,7 @@ use crate::error::ClientError;
 
 /// Calls `write` for up to `remaining` of the records that this member has acquired, and returns the offsets that can
 /// be acknowledged. The result includes offsets that have no record, for example after compaction. A batch may also
-/// contain records that this member has not acquired. They belong to other members, and are skipped.
+/// contain records that this member has not acquired. Those records are skipped.
 ///
 /// # Errors
 /// The records are corrupt.
