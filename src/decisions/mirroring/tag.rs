@@ -57,7 +57,7 @@ pub struct Tag<'a> {
     /// True if the source has no topic ids, and was once seen without this topic. Any later topic of that name is then
     /// known to be a different one.
     pub is_orphan: bool,
-    /// True if the source's topic is compacted, and was seen to be another mirror's copy. Any gap in its offsets may
+    /// True if the source's topic was seen to be both compacted and another mirror's copy. Any gap in its offsets may
     /// then hide a tombstone that the other mirror has missed.
     pub is_second_hand: bool,
 }

@@ -106,9 +106,9 @@ impl ApiRequestHandler for Node {
 }
 
 impl Node {
-    /// Returns true for a request on one of the connections over which other brokers use `_schemas` and
-    /// `__remote_log_metadata`. Those brokers act as ordinary clients there. If quotas applied, busy applications that
-    /// share a default quota with the brokers would stop the schema registry and tiered storage.
+    /// Returns true for the requests with which other brokers read and write `_schemas` and `__remote_log_metadata`.
+    /// Those brokers act as ordinary clients there. If quotas applied, busy applications that share a default quota
+    /// with the brokers would stop the schema registry and tiered storage.
     pub(crate) fn is_exempt_from_quotas(&self, context: &Context) -> bool {
         MetadataReader::has_client_id(context.client_id())
             && matches!(context.key(), ApiKey::Fetch | ApiKey::ListOffsets | ApiKey::Produce)

@@ -299,8 +299,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
         }
     }
 
-    /// Processes the queued events. Cheap events run in this task. As soon as an event is expensive, that event and all
-    /// later ones run on a blocking thread. Returns false if that thread has panicked.
+    /// Processes the queued events. Cheap events run in this task. As soon as an event is expensive or would have to
+    /// wait, that event and the rest of the queue run on a blocking thread. Returns false if that thread has panicked.
     async fn drain_backlog(self: &Arc<Self>) -> bool {
         while self.run_cheap_job() {
             host::task::consume_budget().await;

@@ -283,7 +283,7 @@ impl Mirror {
 }
 
 async fn create(here: &mut Cluster, mut acls: Vec<AclCreation>) -> Result<()> {
-    // Create the denials first, so that no allowance is ever in force without them. Deny has the lower code.
+    // Create the denials first, so that the new allowances are not in force before them. Deny has the lower code.
     acls.order_by_key(|acl| acl.permission_type);
     for chunk in acls.chunks(CHUNK) {
         let response = here.call(&CreateAclsRequest::default().with_creations(chunk.to_vec())).await?;

@@ -228,7 +228,7 @@ impl Authenticator {
 }
 
 /// Runs a step of a login without holding up other clients: it first yields to other tasks, and handles a large frame
-/// on a separate thread. Logins can be costly, because anybody can send many tokens or large ones, and each token's
+/// as CPU-bound work. Logins can be costly, because anybody can send many tokens or large ones, and each token's
 /// signature may have to be verified against every known key.
 async fn in_turn<T>(frame: &[u8], step: impl Future<Output = T>) -> T {
     host::task::yield_now().await;

@@ -31,8 +31,8 @@ const PATIENCE_MS: i64 = 3_000;
 
 impl Node {
     /// Notes that a connection has written or read records. Such a connection is kept open, even if it also asks for
-    /// partitions whose leader is cut off from the cluster. Does nothing if no other broker fetches from this one,
-    /// because the client should then move to another broker in any case.
+    /// partitions whose leader is cut off from the cluster. Does nothing if this broker is cut off and no other broker
+    /// fetches from it, because the client should then move to another broker in any case.
     pub(crate) fn note_served(&self, context: &Context) {
         if !self.replicas.contacts().is_alone() {
             context.session().stale_leader.note_served();
@@ -54,8 +54,8 @@ impl Node {
     }
 
     /// Returns true if a Metadata request should be answered by closing the connection. That is so if this broker is
-    /// cut off from the cluster and has refused the client's writes. A response from this broker's stale metadata would
-    /// just name this broker as the leader again.
+    /// cut off from the cluster and has refused the client's writes (for [`PATIENCE_MS`], if other brokers still fetch
+    /// from it). A response from this broker's stale metadata would just name this broker as the leader again.
     pub(crate) fn sends_producer_away(&self, context: &Context) -> bool {
         if self.replicas.contacts().is_alone() {
             return context.session().stale_leader.was_refused.load(Relaxed);

@@ -107,7 +107,8 @@ impl Job {
     }
 
     /// Returns true if the request sets the mode of the whole registry. After `_schemas` has lost its records, the
-    /// registry is read-only until an operator sets the mode to confirm that it should continue.
+    /// registry is read-only until the schemas are back, or an operator sets the mode to confirm that it should
+    /// continue.
     pub fn sets_registry_mode(&self) -> bool {
         self.request.sets_registry_mode()
     }

@@ -4,7 +4,7 @@
 //! WriteTxnMarkers requests, one request at a time: markers that arrive meanwhile are batched into the next request.
 //!
 //! Before transaction version 2, a producer keeps its epoch from one transaction to the next. A delayed duplicate of a
-//! marker would therefore end the producer's next transaction. So with those versions, a transaction is not reported as
+//! marker could therefore end the producer's next transaction. So with those versions, a transaction is not reported as
 //! complete while any request with its marker may still reach a leader.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -73,9 +73,9 @@ impl MarkerSender {
         Self { metadata, peers: Arc::new(peers), channels: Mutex::default() }
     }
 
-    /// Writes a transaction's markers, and returns when no leader's response is outstanding. While it waits for a slow
-    /// leader, it retries the partitions that have failed on other leaders. The caller must retry any partitions that
-    /// still have no final result on return.
+    /// Writes a transaction's markers, and returns when each attempt has been answered or given up. While it waits for
+    /// a slow leader, it retries the partitions that have failed on other leaders. The caller must retry any partitions
+    /// that still have no final result on return.
     pub async fn write(&self, request: MarkerRequest, coordinator_epoch: LeaderEpoch) -> MarkerResults {
         let MarkerRequest { id, producer, commit, partitions: mut due, version } = request;
         let has_marker_versions =
@@ -92,8 +92,8 @@ impl MarkerSender {
         results.extend(self.start(&marker, &mut due, true, &mut tasks));
         // While we wait for a slow leader, we retry the partitions that have failed elsewhere. `slow` counts the
         // requests that justify such retries: the first attempts, and, before transaction version 2, abandoned requests
-        // that may still reach a leader. A retry is not counted, so a partition that keeps failing does not keep the
-        // loop going.
+        // that may still reach a leader. Starting a retry does not raise the count, so a partition that keeps failing
+        // does not keep the loop going.
         let (mut slow, mut is_backing_off) = (tasks.len(), false);
         loop {
             if slow > 0 && !due.is_empty() && !std::mem::replace(&mut is_backing_off, true) {

@@ -18,8 +18,9 @@ use crate::node::Node;
 /// by retention, do not notify the fetch session. The follower learns of them after at most this time.
 const MAX_REST_MS: i64 = 5_000;
 /// The longest time for which an idle partition is left out of a consumer's fetches. A consumer that loses its
-/// permission to read the partition therefore finds out within this time. The usual `fetch.max.wait.ms` is longer. So
-/// after a fetch that has timed out without records, the next fetch reads all partitions again.
+/// permission to read the partition therefore finds out at the latest with its first fetch after this time. The usual
+/// `fetch.max.wait.ms` is longer. So after a fetch that has timed out without records, the next fetch reads all
+/// partitions again.
 const MAX_CONSUMER_REST_MS: i64 = 400;
 /// Idle partitions are left out of a session's fetches, and checked again from time to time. If one fetch has to check
 /// at least this many, it runs the check through `cpu_bound_at_once`. Checking this many takes about half a
