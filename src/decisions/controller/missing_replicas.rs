@@ -14,7 +14,7 @@ use crate::sessions::Elapsed;
 use crate::{Controller, ReassignedPartition, Reply, WantedReplicas};
 
 const CHECK_MS: i64 = 2_000;
-/// The maximum number of new replicas that one broker may be copying at a time. Replicas are placed by the brokers'
+/// This module adds no replica to a broker that is already copying this many. Replicas are placed by the brokers'
 /// free space, and that figure does not yet include the data that is still to be copied.
 const MAX_ADDING: usize = 10;
 /// A broker with less usable space gets no replica.

@@ -197,7 +197,7 @@ impl Beginning {
         Ok(Self { start, epochs, ..Self::after(producers) })
     }
 
-    /// Notes that the log starts here because a mirror has jumped over offsets that its source cluster had deleted.
+    /// Notes that the log may start here because a mirror has jumped over offsets that its source cluster had deleted.
     /// Normally a log's start offset proves that all earlier offsets were committed, because only committed records are
     /// deleted. The start offset of such a log proves no such thing.
     pub fn skipped(self) -> Self {

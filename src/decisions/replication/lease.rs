@@ -70,8 +70,8 @@ pub struct Lease {
     voters: BTreeMap<NodeId, Voter>,
     /// How many voters must report a silence before this broker can be replaced early.
     majority: usize,
-    /// The active controller, with its epoch. A lease always needs a current answer from this voter, because the active
-    /// controller can expire the broker's session without a majority of the voters.
+    /// The active controller, with its epoch. If the broker pings this voter, a lease needs its grant, because the
+    /// active controller can expire the broker's session without a majority of the voters.
     controller: Option<(LeaderEpoch, NodeId)>,
     /// True while this broker has asked the controller to fence it. It may have been fenced already without knowing, so
     /// during that time it has no lease, and does not acknowledge writes on its own.

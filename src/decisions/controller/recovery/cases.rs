@@ -60,8 +60,8 @@ impl Case {
     pub(super) fn when(self, evidence: &Evidence<'_>, allows_unclean: bool) -> When {
         let when = match allows_unclean {
             false => self.rule().0,
-            // If every reported log is empty or has lost records, wait for more reports. After an outage, the brokers
-            // that have lost their data tend to be back first, because they have little to load.
+            // If every reported log has lost records or has no trace of any, wait for more reports. After an outage,
+            // the brokers that have lost their data tend to be back first, because they have little to load.
             true if evidence.are_all_lacking() => When::AfterWait,
             true => When::AtOnce,
         };

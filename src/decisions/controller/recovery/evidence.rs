@@ -8,7 +8,7 @@
 //!   It has even the records that it had not synced to disk.
 //! - A *short* replica knows that it has lost records at the end of its log.
 //! - A *blank* replica has no trace of any record. It may be on a new disk, unless its broker reports that it found the
-//!   log empty at startup, and that the replica has been in sync since it was created.
+//!   log empty at startup, and that the replica was in sync at some time after that log was created.
 //! - A *witness* still has all records that it had synced to disk. A replica is a witness if it is intact, or if it is
 //!   neither blank nor short. Once all replicas have reported, short replicas count as witnesses too, because waiting
 //!   cannot bring their records back.
@@ -86,8 +86,8 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    /// If the last leader's log is unavailable or empty, returns a replica whose log can stand in for it. When two logs
-    /// diverge, the one that agrees with this stand-in is right.
+    /// If the last leader's log is unavailable or has no trace of any record, returns a replica whose log can stand in
+    /// for it. When two logs diverge, the one that agrees with this stand-in is right.
     ///
     /// A log can stand in if it ends with a record of the last leader's epoch, because it is then a prefix of that
     /// leader's log. The leader had all committed records, so records that diverge from this prefix were never
@@ -114,7 +114,8 @@ impl<'a> Evidence<'a> {
 
     /// Returns true if every committed record is in the log of an *intact* replica, one that can prove that it has lost
     /// nothing. That holds if the last leader is intact. It also holds if fewer than `min.insync.replicas` replicas are
-    /// not intact, because every commit then included an intact replica.
+    /// not intact, because every commit then included an intact replica. In that case, one intact replica must also be
+    /// known to have the records that were committed under an earlier minimum or replica list.
     pub(super) fn has_enough_intact(&self) -> bool {
         if let Some(id) = self.last_leader
             && let Some(log) = self.log_of(id)
@@ -206,9 +207,9 @@ impl<'a> Evidence<'a> {
         if log.was_found_empty && (self.are_all_blank() || self.has_heard_all()) {
             return true;
         }
-        // The last leader's log is empty. Either the partition never had records, or the log was deleted before its
-        // first checkpoint, which looks the same. To conclude that there never were records, require a second empty
-        // log, and no log that shows otherwise.
+        // The last leader's log has no trace of any record. Either the partition never had records, or the log was
+        // deleted before its first checkpoint, which looks the same. To conclude that there never were records, require
+        // a second such log, and no log that shows otherwise.
         let blank = self.logs.iter().filter(|(_, other)| other.is_blank()).count();
         let any_has_lost_records = self.logs.iter().any(|(_, other)| other.is_short());
         if blank < 2 || any_has_lost_records || self.lacks_known_commit(log) {

@@ -91,8 +91,8 @@ impl Journal {
         Ok(Self { files: Mutex::new(files), only_voter: AtomicBool::new(false), memory: RwLock::new(memory) })
     }
 
-    /// Tells the journal that this node is the only voter. From then on, an entry without records is not written at
-    /// once, but together with the next entry that has records. This ends when an entry adds a second voter.
+    /// Tells the journal that this node is the only voter. From then on, a blank entry (one without records or
+    /// voters) is not written at once, but with the next entry that is not blank. This ends when a voter is added.
     pub(crate) fn set_only_voter(&self) {
         self.only_voter.store(true, Ordering::Relaxed);
     }

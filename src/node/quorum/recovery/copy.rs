@@ -131,7 +131,7 @@ impl MetadataCopy {
     /// Returns true if this copy is at least as new as `other`, which the same node has written.
     pub(super) fn supersedes(&self, other: &Self) -> bool {
         // Prefer the copy that has registered brokers. A node that found no log at startup may have begun a new log, in
-        // which no broker could register. That useless log may have the higher epoch, because each restart raised it.
+        // which no broker has registered. That useless log may have the higher epoch, because each restart raised it.
         let has_brokers = |copy: &Self| !copy.applied.image.brokers.is_empty();
         if has_brokers(self) != has_brokers(other) {
             return has_brokers(self);

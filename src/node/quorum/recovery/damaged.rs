@@ -1,8 +1,8 @@
 //! Sets a node's damaged copy of the metadata aside, so that the node fetches a new copy. This is done only if the
 //! quorum does not need the damaged copy.
 //!
-//! A voter that discards its log could help to elect a leader that lacks committed entries. So the voter first waits
-//! for a leader whose epoch is at least its own. That leader has every entry that the voter has helped to commit. The
+//! A voter that discards its log could help to elect a leader that lacks committed entries. So the voter first checks
+//! that the leader's epoch is at least its own. That leader has every entry that the voter has helped to commit. The
 //! voter then waits until a majority of the voters, not counting itself, has that leader's whole log. After that, the
 //! voter can safely discard its entries. It keeps the record of its last vote.
 

@@ -6,8 +6,8 @@
 //!
 //! The opposite case looks much the same: the quorum was really shrunk to node 1, or rebuilt, and nodes 2 and 3 return
 //! from old disks. In that case node 1 is the true cluster. Epochs cannot tell the two cases apart, because the
-//! returning voters always elect their leader in a higher epoch. So a node that is the only voter stops only if both of
-//! these hold:
+//! returning voters always elect their leader in a higher epoch. So a node that is the only voter counts as outgrown
+//! only if both of these hold:
 //!
 //! - The leader of a dynamic quorum lists this node as a voter, with its current directory id. That leader is
 //!   *established*: it has committed an entry of its term, and has a majority without this node.

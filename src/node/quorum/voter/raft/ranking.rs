@@ -1,10 +1,10 @@
 //! Compares the logs of a candidate and a voter when one of them has records, but no Raft entries for them.
 //!
 //! A voter must never vote for a candidate that lacks some of its records, and should vote for one that has more. Raft
-//! decides this by the ids of the last entries. But a node that has run as a broker or as Apache Kafka *restarts* its
-//! journal with one *synthetic* entry, which stands for its whole metadata log (see [`crate::state::foreign_log`]). The
-//! index of that entry encodes the log's end offset, and is above that of every real entry of the same term. So by its
-//! id alone, that node would seem to be ahead.
+//! decides this by the ids of the last entries. But a node that has run as a broker or as Apache Kafka may *restart*
+//! its journal with one *synthetic* entry, which stands for its whole metadata log (see [`crate::state::foreign_log`]).
+//! The index of that entry encodes the log's end offset, and is above that of every real entry of the same term. So by
+//! its id alone, that node would seem to be ahead.
 //!
 //! An epoch has one leader, so if two logs end in the same epoch, one is a prefix of the other. Their end offsets
 //! therefore decide. For example, voter 2 has records of epoch 5 up to offset 120. Node 3 has run as a broker, and has
