@@ -10,7 +10,7 @@ pub struct Types {
     /// branch.
     pub name: Option<String>,
     /// The branch that each nested Avro union has taken, keyed by the JSON pointer of its value. A union is left out if
-    /// the JSON already shows its branch, for example if it has only null and one other type.
+    /// its value is null, or if it has only one type besides null.
     pub branches: BTreeMap<String, String>,
 }
 

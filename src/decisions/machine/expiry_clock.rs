@@ -10,9 +10,9 @@ const PROBATION_MS: i64 = 66 * 60_000;
 
 /// Follows the wall clock, but accepts a forward jump only after it has lasted for an hour.
 ///
-/// So if the system time is set too far ahead and then corrected, nothing expires too early. The steady clock, which
-/// never jumps, would not do on its own. It catches up with the wall clock by running only 10 % fast, so after a
-/// machine has slept for a week, it is behind for ten weeks.
+/// So if the system time is set too far ahead and is corrected within the hour, nothing expires too early. The steady
+/// clock, which never jumps, would not do on its own. It catches up with the wall clock by running only 10 % fast, so
+/// after a machine has slept for a week, it is behind for ten weeks.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ExpiryClock {
     /// How far the wall clock is believed to be ahead of the steady clock.

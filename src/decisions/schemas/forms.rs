@@ -19,7 +19,7 @@ impl Schema {
 
     /// Returns the canonical texts (forms) by which to look for this schema among the stored ones, the best match
     /// first. As in Confluent's registry, an Avro schema is found whether or not the request sets `normalize`. A schema
-    /// of another format is found only if `normalize` is the same as when the schema was registered.
+    /// of another format may be missed if `normalize` is not the same as when the schema was registered.
     pub fn sought_forms(&self, normalizes: bool) -> Result<Vec<String>> {
         let schema = match &self.parsed {
             Parsed::Avro(schema) => return Ok(vec![avro_form(schema)?]),

@@ -53,8 +53,8 @@ pub struct Envelope<'a> {
 pub struct Originals {
     /// Record batches.
     pub batches: Bytes,
-    /// The offset at which the read of the log ended. If an offset below `end` is not in `batches`, the log has no
-    /// record there to copy. Offsets from `end` on need another read.
+    /// The offset at which the read of the log ended. If an offset below `end` is not in `batches`, its dead letter is
+    /// written without a copy of the record. Offsets from `end` on need another read.
     pub end: Offset,
 }
 

@@ -11,9 +11,9 @@ impl Groups {
         self.cluster.configs.get(id)
     }
 
-    /// Starts each member's session and revocation timers, unless they are already running. Called after the group is
-    /// loaded. Also called after the log has rejected an append, because undoing those records may bring back members
-    /// that were removed.
+    /// Starts each member's session timer, and its revocation timer if it has something to revoke. Running timers keep
+    /// their deadlines. Called after the group is loaded. Also called after the log has rejected an append, because
+    /// undoing those records may bring back members that were removed.
     pub(crate) fn load_members<M: GroupMember, T>(
         &mut self,
         now: Timestamp,
@@ -47,8 +47,8 @@ impl Groups {
         }
     }
 
-    /// Drops what is cached in memory about a group, except its timers. Called when the group is deleted or downgraded,
-    /// or when its changes are reverted.
+    /// Forgets that a group's topics were checked for changes, and that its regular expressions are being refreshed.
+    /// Called, for example, when the group is deleted or its changes are reverted.
     pub(crate) fn forget(&mut self, group: &str) {
         self.topic_checks.forget(group);
         self.consumer.refreshing_regexes.remove(group);

@@ -132,9 +132,9 @@ impl Groups {
         })
     }
 
-    /// Bumps the group epoch if the target assignment is out of date. If the share coordinators have no state yet for
-    /// some subscribed partitions, returns the request that asks them to initialize that state. No request is returned
-    /// while the group already has one in flight.
+    /// Bumps the group epoch if the target assignment is out of date. If some subscribed partitions are not known to be
+    /// initialized, returns the request that asks the share coordinators to initialize their state. No request is
+    /// returned while the group already has one in flight.
     fn refresh_share_group(&mut self, draft: &mut Draft, subscription_changed: bool) -> Option<StateChange> {
         let group = draft.group.clone();
         let is_idle = !self.share_changes.is_pending(&draft.id);
@@ -256,7 +256,7 @@ fn has_unassigned(group: &ShareGroup, cluster: &ClusterView) -> bool {
     assignor::assignable(group, cluster).iter().any(|(topic, partitions)| assigned.get(topic) != Some(partitions))
 }
 
-/// Returns the subscribed partitions for which the share coordinators have no state yet, each with its start offset.
+/// Returns the subscribed partitions whose state is not known to be initialized, each with its start offset.
 ///
 /// A topic that is new to the group starts where `share.auto.offset.reset` says. A partition that was added to a known
 /// topic starts at 0, so that the records written to it before its first fetch are not skipped.

@@ -150,7 +150,7 @@ impl Groups {
         match &operation {
             StateOperation::Initialize { partitions, .. } => {
                 // Decide which partitions count as initialized. A partition with an explicit start offset succeeds or
-                // fails on its own. The start offset -1 means that the topic is new to the group, and starts where
+                // fails on its own. A topic that is new to the group has the start offset -1, and starts where
                 // `share.auto.offset.reset` says. Such a topic counts only if all its partitions have succeeded.
                 // Otherwise the retry would take the failed partitions for ones that were added to a known topic, and
                 // would start them at offset 0.

@@ -2,8 +2,8 @@
 //! different ways, so those differences are removed: whether the syntax `proto2` is declared, the spelling of options,
 //! and the order of most statements.
 //!
-//! The order of messages, the order of fields, and the spelling of type names are kept. Files that differ in any of
-//! these count as different versions of a schema.
+//! The order of messages, the order of fields, and the spelling of type names are kept, because they tell versions of a
+//! schema apart. Normalizing a file beforehand removes some of these differences too.
 
 use indexmap::IndexMap;
 use sorting::Order as _;

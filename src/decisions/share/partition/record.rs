@@ -30,9 +30,9 @@ pub(super) struct Record {
     pub state: State,
     /// The delivery count.
     pub deliveries: i16,
-    /// How many records were delivered together with this one, itself included, in its first delivery. If these records
-    /// keep failing, they are redelivered in smaller groups to isolate the poison record. The group size starts from
-    /// this number, and is halved with each attempt.
+    /// The length of the range of offsets in which this record was first delivered. If these records keep failing, they
+    /// are redelivered in smaller groups to isolate the poison record. The group size starts from this number, and is
+    /// halved with each further attempt.
     pub cohort: i64,
     pub write: Write,
 }
