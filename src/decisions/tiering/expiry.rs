@@ -6,9 +6,9 @@
 //! After an unclean election, the store may have segments whose records are not in the log (see [`lost_history`]). They
 //! may be the only copy of acknowledged records, so they are also kept until their retention ends.
 //!
-//! An unfinished upload also stays until its retention ends, as in Kafka, because it may only *look* abandoned. This
-//! cluster may be a clone, started from a disk snapshot, that shares the store with the original cluster. The original
-//! may have finished the upload since the snapshot, and need its objects.
+//! An unfinished upload that its own broker has not deleted also stays until its retention ends, as in Kafka, because
+//! it may only *look* abandoned. This cluster may be a clone, started from a disk snapshot, that shares the store with
+//! the original cluster. The original may have finished the upload since the snapshot, and need its objects.
 
 use std::sync::Arc;
 
@@ -150,7 +150,8 @@ fn newest_epoch(segment: &SegmentMetadata) -> Option<LeaderEpoch> {
     segment.leader_epochs.last().map(|(epoch, _)| *epoch)
 }
 
-/// Returns true if the segment's deletion has begun, or if the log start offset has passed the segment.
+/// Returns true if the segment's deletion has begun. Also returns true if the log start offset has passed the segment,
+/// unless a later leader wrote it.
 fn is_deletable(segment: &SegmentMetadata, log: &LeaderLog) -> bool {
     if segment.state == SegmentState::DeleteStarted {
         return true;

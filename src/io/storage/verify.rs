@@ -45,7 +45,7 @@ struct Known {
     was_compacted: bool,
     /// True if a first segment that begins after the first leader epoch proves that segments were lost. That holds
     /// after a clean shutdown, for a log that has a checkpointed recovery point but no checkpointed start offset. Such
-    /// a log is not tiered, and starts at 0.
+    /// a log is not tiered.
     starts_with_epochs: bool,
 }
 

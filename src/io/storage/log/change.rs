@@ -104,8 +104,8 @@ impl Log {
         self.disk.has_new_starts.set();
     }
 
-    /// Copies the [`Head`] of the log that this one replaces, which says what records that log has lost or dropped, and
-    /// stores the result. This log keeps its own start offset.
+    /// Copies the [`Head`] of the log that this one replaces (why it starts where it does, and which records it has
+    /// lost or dropped), and stores the result. This log keeps its own start offset.
     pub(super) fn inherit_head(&self, replaced: Head) -> Result<(), StorageError> {
         self.view.publish(|shape| shape.head = Head { start: shape.head.start, ..replaced });
         self.store_head()

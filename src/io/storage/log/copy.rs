@@ -143,9 +143,9 @@ impl Log {
         Ok(None)
     }
 
-    /// Copies the state that does not come with the records: the [head](Log::head) (which records were lost or
-    /// dropped), the cleaner checkpoint, the highest remote offset, and a leader epoch that has no records yet. Called
-    /// once this future log has caught up with `current`.
+    /// Copies the state that does not come with the records: the cleaner checkpoint, the highest remote offset, a
+    /// leader epoch that has no records yet, and the [head](Log::head). The head says why the log starts where it does,
+    /// and which records it has lost or dropped. Called once this future log has caught up with `current`.
     ///
     /// # Errors
     /// The disk failed.

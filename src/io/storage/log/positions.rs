@@ -11,8 +11,8 @@ use model::Offset;
 
 use super::segment::Segment;
 
-/// The distance in bytes between the batch boundaries that are remembered from appends. Every other batch boundary lies
-/// less than this far after a remembered one.
+/// Of the batch boundaries that appends create, one is remembered about every this many bytes. Each boundary in between
+/// lies less than this far after a remembered one.
 pub(super) const SPACING: u64 = 64 << 10;
 /// The number of newest boundaries that are all kept. The high watermark is usually among them.
 const NEWEST: usize = 32;

@@ -34,7 +34,7 @@ pub struct Slice {
     /// The offset for the next read. All records of the slice are below it.
     pub next_offset: Offset,
     /// True if all these batches are known to be *ordinary*: none is empty, and none is a control batch outside a
-    /// transaction. Such batches never have to be hidden from a consumer.
+    /// transaction. A fetch then need not search them for batches to hide from the consumer.
     pub is_known_ordinary: bool,
 }
 

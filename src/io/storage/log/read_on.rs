@@ -1,7 +1,7 @@
 //! Plans a read that continues where an earlier read has ended, without searching the file.
 //!
-//! Each read leaves a *bookmark* in [`Positions`](super::positions::Positions): the offset and the file position at
-//! which it has ended. The next read from that offset starts at that position.
+//! [`Log::read_on`] leaves a *bookmark* in [`Positions`](super::positions::Positions): the offset and the file position
+//! at which the read has ended. The next such read from that offset starts at that position.
 //!
 //! Each bookmark is used only once. So if a client receives damaged bytes and asks for the same offset again, the
 //! second read takes the ordinary path, which looks at the file. The checksum does not cover the base offset, so no

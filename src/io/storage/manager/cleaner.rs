@@ -158,8 +158,8 @@ impl LogManager {
         uncleanable.iter().filter(|(_, hosted)| Arc::ptr_eq(&hosted.dir, dir)).count()
     }
 
-    /// Returns the logs whose compaction is delayed. Leaves out those for which the node already reports the cause to
-    /// the health checks, such as damage or a full disk. Blocks on the disk.
+    /// Returns the logs whose compaction is delayed. Leaves out those that are being compacted or moved, and those
+    /// with a cause that the node reports separately, such as damage or a full disk. Blocks on the disk.
     pub fn delayed_compactions(&self, now: Timestamp) -> Vec<(TopicPartition, CompactionDelay)> {
         let mut delayed = Vec::new();
         for (at, Hosted { log, .. }) in self.compacted_unless(|log| log.compaction().is_blocked()) {

@@ -7,8 +7,8 @@ use model::TopicPartition;
 use crate::log::{Cleaning, Log};
 use crate::space::NoRoom;
 
-/// The shortest pause between two compactions of a log while its disk is low on space. The pause doubles after each
-/// compaction that frees little, and returns to this value after one that frees enough.
+/// The shortest pause before a log is compacted again to free space, or after its compaction lacked room. The pause
+/// doubles after each compaction that frees little, and returns to this value after one that frees enough.
 const MIN_PAUSE_MS: u64 = 2_000;
 const MAX_PAUSE_MS: u64 = 600_000;
 

@@ -11,8 +11,8 @@
 //! orders-1 INODE-BIRTH 2 T1,T2  the same, with the times of the `.aside` files that it had while it was whole
 //! ```
 //!
-//! A log keeps the records that a repair or a truncation has removed in `.aside` files. So an `.aside` file whose time
-//! is not listed shows that the log has lost records since the line was written.
+//! A log keeps damaged bytes and truncated committed records in `.aside` files. So an `.aside` file whose time is not
+//! listed shows that the log has lost records since the line was written.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;

@@ -1,6 +1,6 @@
-//! Limits the moves of logs to a disk, so that all moves that run at once fit on that disk together.
+//! Limits the copying of logs to a disk, for moves or new replicas, so that all running copies fit there together.
 //!
-//! Otherwise all moves could stop halfway, each lacking the space that the others have taken.
+//! Otherwise all copies could stop halfway, each lacking the space that the others have taken.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -1,6 +1,6 @@
 //! The gap file records which offset gaps between segments are intended, such as those from compaction.
 //!
-//! Any other gap is a *hole*: its records were lost to damage, and must be repaired.
+//! That tells them apart from *holes*: gaps whose records were lost to damage, and must be repaired.
 //!
 //! The file's name ends with `.deleted`, so Apache Kafka and older releases of Ottla remove it when they start. That is
 //! intended, because they would not keep it up to date. If the file is missing and the log has been compacted, all gaps
@@ -19,7 +19,7 @@ use super::Repair;
 use crate::log::files::PartitionDir;
 
 pub(crate) const GAP_FILE: &str = "ottla-gaps.deleted";
-/// A gap of more offsets than this between two segments never counts as lost records. Such a gap arises when the log
+/// A gap of more offsets than this between two segments is not taken for damage. Such a gap arises when the log
 /// rolls because the next offset is too far from the base offset to fit in the segment's indexes.
 const OVERFLOW: i64 = 1 << 30;
 

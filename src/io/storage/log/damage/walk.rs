@@ -200,7 +200,7 @@ impl Walk {
             Some(after) if is_dense && is_after_garbage && after.base != end => suspect,
             None if is_last && ends_at_checkpoint => believed,
             // The log has had no offset gap so far, so the gap before this batch may come from a damaged base offset.
-            // Accept the batch only if the next header's base offset equals this batch's end offset.
+            // No intact batch follows to confirm that offset, so the batch must end at the segment's expected end.
             None if is_dense && !is_after_garbage && after_base != Some(end) => suspect,
             // The batch would have jumped over `boundary`, an offset at which some batch is known to end.
             None if is_last && !is_after_garbage && overlap.contains(&self.expected.boundary) => suspect,

@@ -14,7 +14,7 @@ pub(super) struct Findings {
     pub(super) recovery_point: Offset,
     /// The records below this offset are deleted for certain.
     pub(super) deleted_below: Offset,
-    /// The segments below this offset are known to be synced, so an offset gap there cannot come from a power cut. That
+    /// The segments below this offset count as synced, so an offset gap there is not blamed on a power cut. That
     /// includes the compacted part of the log, because compacted segments are synced before they are swapped in.
     pub(super) synced_upto: Offset,
     /// False for the metadata log, which has neither holes nor a gap file.
