@@ -152,7 +152,7 @@ impl Log {
         Ok(())
     }
 
-    /// Notes that this replica has been in sync. Until then, a replicated log does not checkpoint a high watermark of 0.
+    /// Notes that this replica has been in sync. Until then, a replicated log checkpoints no high watermark of 0.
     ///
     /// That lets the next startup tell two kinds of empty log apart. If the log has a checkpointed high watermark, the
     /// partition really was empty. If it has none, the log may have been created in place of a lost log.
