@@ -3,6 +3,7 @@
 mod archive;
 mod contents;
 pub mod directories;
+mod epoch_headers;
 mod hole;
 pub mod queues_and_tiers;
 pub mod schemas_and_mirrors;
@@ -29,6 +30,7 @@ pub const RELEASES: &[Release] = &[
     Release { format: 4, commit: "d947ef7d7c4be434ecee95d531fc891f5623da84" },
     Release { format: 5, commit: "c856eed75fdba279a75314d9a08c8ad8e1d48be3" },
     Release { format: 6, commit: "3bebff5decfcf68fb137759eb25bcd3d581073d9" },
+    Release { format: 7, commit: "230e5cd99bbf26a713aa42d4bc40f00b583f4246" },
 ];
 
 /// The number of nodes of a stored cluster.
@@ -72,6 +74,11 @@ impl Release {
     /// Returns true if the release's brokers have leases, and its controllers grant them.
     pub fn has_leases(&self) -> bool {
         self.format >= 6
+    }
+
+    /// Returns true if the release's directories hold a compacted topic with epoch headers.
+    pub fn has_epoch_headers(&self) -> bool {
+        self.format >= 7
     }
 
     /// Returns the release's `ottla`, which is built from the git history on first use.

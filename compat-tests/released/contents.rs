@@ -25,7 +25,7 @@ const TOPICS: [&str; 3] = [group_requests::TOPIC, "compacted", TRIMMED];
 const GROUP: &str = "readers";
 const TRANSACTIONAL_ID: &str = "payments";
 /// The timestamp of the first record, in the year 2096, so that neither records nor producers expire.
-const FUTURE: i64 = 4_000_000_000_000;
+pub const FUTURE: i64 = 4_000_000_000_000;
 pub const PLAIN: BatchOptions = BatchOptions { codec: Codec::None, producer: None, is_transactional: false };
 
 /// Stores topics, records, configurations and a group. If the release has them, adds transactions, an ACL, a user, a
@@ -201,7 +201,8 @@ pub fn records(batch: i32) -> [NewRecord; 2] {
     })
 }
 
-fn leader(cluster: &Cluster, topic: &str) -> Result<Connection> {
+/// Connects to the leader of a topic's first partition.
+pub fn leader(cluster: &Cluster, topic: &str) -> Result<Connection> {
     let partitions =
         state::partitions(&mut Connection::open(&cluster.nodes().first().context("no nodes")?.address())?)?;
     let partition = partitions.get(&(topic.to_owned(), 0)).with_context(|| format!("there is no topic {topic}"))?;

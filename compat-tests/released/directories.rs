@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 
 use super::schemas_and_mirrors::{self, SchemasAndMirrors};
-use super::{Release, Size, archive, contents, hole, queues_and_tiers};
+use super::{Release, Size, archive, contents, epoch_headers, hole, queues_and_tiers};
 use crate::differential::difference;
 use crate::kit::broker::{Broker, Node};
 use crate::kit::{Cluster, Kind, Layout, Stopwatch, cluster, port, programs, topology};
@@ -46,7 +46,11 @@ pub fn write_if_missing(release: &Release, dir: &Path) -> Result<()> {
 fn write(release: &Release, size: Size, dir: &Path, stored: &Path) -> Result<()> {
     let program = Some(release.program()?);
     let _ports = reserve_ports(release, size)?;
-    let cluster = Cluster::start_on(Kind::Ottla, nodes(release, size, program.clone(), dir)?)?;
+    let mut cluster = Cluster::start_on(Kind::Ottla, nodes(release, size, program.clone(), dir)?)?;
+    // This comes first, because it restarts nodes.
+    if release.has_epoch_headers() {
+        epoch_headers::fill(&mut cluster)?;
+    }
     contents::fill(&cluster, release)?;
     let mut source = None;
     if release.has_schemas_and_mirrors() {
@@ -106,6 +110,9 @@ pub fn open(release: &Release, size: Size, dir: &Path) -> Result<String> {
         let lines = difference(&expected, &describe(&cluster, release, source.as_ref())?);
         ready_if!(lines.is_empty(), "the contents differ (-: the release, +: under test)\n{}", lines.join("\n"))
     })?;
+    if release.has_epoch_headers() {
+        epoch_headers::check_hidden(&cluster)?;
+    }
     contents::add_more(&cluster)?;
     if let Some(source) = &source {
         mirrors(&cluster, source).add_more(1)?;
@@ -123,6 +130,9 @@ fn describe(cluster: &Cluster, release: &Release, source: Option<&Broker>) -> Re
     let mut lines = contents::describe(cluster, release)?;
     if release.has_holes() {
         lines.extend(hole::describe(cluster.nodes()[0])?);
+    }
+    if release.has_epoch_headers() {
+        lines.extend(epoch_headers::describe(cluster)?);
     }
     if let Some(source) = source {
         lines.extend(mirrors(cluster, source).describe()?);
