@@ -1,10 +1,9 @@
 //! The failures that a round of the cluster crash test can inject, and the selection of the affected node.
 
-use anyhow::{Context, Result, ensure};
-use kafka_protocol::messages::ElectLeadersRequest;
+use anyhow::{Context, Result};
 
-use super::UnderLoad;
 use super::state::{self, Partitions};
+use super::{TIMEOUT, UnderLoad};
 
 /// Failure that is injected in a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,10 +89,9 @@ impl UnderLoad<'_> {
     fn elect_preferred_leaders(&mut self) -> Result<()> {
         self.wait_in_sync()?;
         let from = self.run.now();
-        let request = ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(30_000);
-        let response = self.connect_except(0)?.call(2, &request)?;
-        ensure!(response.error_code == 0, "ElectLeaders returned error {}", response.error_code);
-        self.wait_until("the preferred leaders lead", 0, |all| {
+        let mut connection = self.connect_except(0)?;
+        let elect = || state::after_preferred_election(&mut connection);
+        state::wait_until(TIMEOUT, "the preferred leaders lead", elect, |all| {
             all.values().all(|it| it.replicas.first() == Some(&it.leader))
         })?;
         self.wait_for_responses(self.run.now(), "the preferred leaders lead")?;

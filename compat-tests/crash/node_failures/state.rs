@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_quorum_response::PartitionData as Quorum;
-use kafka_protocol::messages::{CreateTopicsRequest, DescribeQuorumRequest, MetadataRequest};
+use kafka_protocol::messages::{CreateTopicsRequest, DescribeQuorumRequest, ElectLeadersRequest, MetadataRequest};
 use uuid::Uuid;
 
 use crate::raw::{Connection, admin};
@@ -43,6 +43,18 @@ pub fn partitions(connection: &mut Connection) -> Result<Partitions> {
         }
     }
     Ok(found)
+}
+
+/// Requests a preferred election in all partitions, and returns the partitions as they are then. Poll with this
+/// function, because the controller refuses a restarted broker until it is in sync and all its peers have reached it.
+///
+/// # Errors
+/// The node does not respond, or refuses the whole request.
+pub fn after_preferred_election(connection: &mut Connection) -> Result<Partitions> {
+    let request = ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(30_000);
+    let response = connection.call(2, &request)?;
+    ensure!(response.error_code == 0, "ElectLeaders returned error {}", response.error_code);
+    partitions(connection)
 }
 
 /// Polls `fetch` until `holds` is true for the partitions, and returns them.

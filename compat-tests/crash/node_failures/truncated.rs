@@ -5,10 +5,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
 };
-use kafka_protocol::messages::{CreateTopicsRequest, ElectLeadersRequest};
 use kafka_protocol::protocol::StrBytes;
 use seed::Dice;
 
@@ -160,8 +160,9 @@ fn wait_until(nodes: &Cluster, topic: &str, what: &str, holds: impl Fn(&Partitio
 /// Elects the truncated replica as leader again, so that the test can fetch from its log.
 fn elect_preferred_leader(nodes: &Cluster, topic: &str) -> Result<()> {
     let mut connection = Connection::open(&nodes.server(OTHER)?.node.address())?;
-    let request = ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(30_000);
-    let code = connection.call(2, &request)?.error_code;
-    ensure!(code == 0, "ElectLeaders returned error {code}");
-    wait_until(nodes, topic, "the first replica leads again", |it| it.leader == CUT)
+    let partition = (topic.to_owned(), 0);
+    let elect = || state::after_preferred_election(&mut connection);
+    let is_elected = |all: &state::Partitions| all.get(&partition).is_some_and(|it| it.leader == CUT);
+    state::wait_until(TIMEOUT, "the first replica leads again", elect, is_elected)?;
+    Ok(())
 }

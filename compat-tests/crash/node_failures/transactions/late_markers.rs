@@ -116,13 +116,10 @@ fn one(nodes: &mut Cluster, run: &TestRun, number: usize, versions: Versions, ki
 /// Waits until `COORDINATOR` coordinates all transactions again, and `SUCCESSOR` is in sync and could take over.
 fn wait_for_coordinator(nodes: &Cluster) -> Result<()> {
     use crate::crash::node_failures::state;
-    use kafka_protocol::messages::ElectLeadersRequest;
     let address = nodes.server(SUCCESSOR)?.node.address();
-    let request = ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(30_000);
     let fetch = || -> Result<state::Partitions> {
         let mut connection = Connection::open(&address).map_err(not_yet)?;
-        // Keep requesting a preferred leader election: it fails until the preferred replica is back in the ISR.
-        connection.call(2, &request).and_then(|_| state::partitions(&mut connection)).map_err(not_yet)
+        state::after_preferred_election(&mut connection).map_err(not_yet)
     };
     state::wait_until(super::LIMIT, "the ISRs are full and the preferred replicas lead", fetch, |all| {
         all.values().all(|it| it.in_sync.len() == it.replicas.len() && it.replicas.first() == Some(&it.leader))
