@@ -37,7 +37,9 @@ pub fn compacted_upto(node: &Node, topic: &str) -> Result<i64> {
 /// Fails if Kafka has logged an error, or has given up compacting a log.
 pub fn check_kafkas_log(node: &Node) -> Result<()> {
     let log = node.log_text(Kind::Kafka);
-    let error = log.lines().find(|line| line.contains("ERROR") || line.contains("uncleanable"));
+    // Kafka's controller also logs it as an error when a busy machine delays one of its events.
+    let mut lines = log.lines().filter(|line| !line.contains("Exceptionally slow controller event"));
+    let error = lines.find(|line| line.contains("ERROR") || line.contains("uncleanable"));
     ensure!(error.is_none(), "Kafka has logged {error:?}");
     Ok(())
 }
