@@ -23,7 +23,7 @@ const PATIENCE: Duration = Duration::from_millis(100);
 /// The nodes run for this long before one hangs.
 const CALM: Duration = Duration::from_secs(5);
 
-/// Measures a new cluster for each hang, because a node that has hung before is given more time.
+/// Measures a new cluster for each hang.
 ///
 /// # Errors
 /// A node does not start, or writes do not go on.
