@@ -76,9 +76,10 @@ impl Release {
         self.format >= 6
     }
 
-    /// Returns true if the release's directories hold a compacted topic with epoch headers.
-    pub fn has_epoch_headers(&self) -> bool {
-        self.format >= 7
+    /// Returns true if the release's directories hold a compacted topic with epoch headers. Only a log with several
+    /// replicas keeps such headers.
+    pub fn has_epoch_headers(&self, size: Size) -> bool {
+        self.format >= 7 && size == Size::Three
     }
 
     /// Returns the release's `ottla`, which is built from the git history on first use.

@@ -46,12 +46,11 @@ pub fn write_if_missing(release: &Release, dir: &Path) -> Result<()> {
 fn write(release: &Release, size: Size, dir: &Path, stored: &Path) -> Result<()> {
     let program = Some(release.program()?);
     let _ports = reserve_ports(release, size)?;
-    let mut cluster = Cluster::start_on(Kind::Ottla, nodes(release, size, program.clone(), dir)?)?;
-    // This comes first, because it restarts nodes.
-    if release.has_epoch_headers() {
-        epoch_headers::fill(&mut cluster)?;
-    }
+    let cluster = Cluster::start_on(Kind::Ottla, nodes(release, size, program.clone(), dir)?)?;
     contents::fill(&cluster, release)?;
+    if release.has_epoch_headers(size) {
+        epoch_headers::fill(&cluster)?;
+    }
     let mut source = None;
     if release.has_schemas_and_mirrors() {
         let started = schemas_and_mirrors::source(&dir.join(SOURCE), SOURCE_PORT, program)?.start(Kind::Ottla)?;
@@ -61,7 +60,7 @@ fn write(release: &Release, size: Size, dir: &Path, stored: &Path) -> Result<()>
     if release.has_holes() {
         hole::fill(cluster.nodes()[0], &log_dir(cluster.nodes()[0])?)?;
     }
-    let lines = eventually("the release serves its contents", || describe(&cluster, release, source.as_ref()))?;
+    let lines = eventually("the release serves its contents", || describe(&cluster, release, size, source.as_ref()))?;
     // The log start offset survives a kill only once it is in its checkpoint.
     let since = Stopwatch::start();
     for node in cluster.nodes() {
@@ -107,10 +106,10 @@ pub fn open(release: &Release, size: Size, dir: &Path) -> Result<String> {
     let expected: Vec<String> = std::fs::read_to_string(stored.join(CONTENTS))?.lines().map(str::to_owned).collect();
     let cluster = Cluster::start_on(Kind::Ottla, nodes)?;
     wait::retry(TIMEOUT, || {
-        let lines = difference(&expected, &describe(&cluster, release, source.as_ref())?);
+        let lines = difference(&expected, &describe(&cluster, release, size, source.as_ref())?);
         ready_if!(lines.is_empty(), "the contents differ (-: the release, +: under test)\n{}", lines.join("\n"))
     })?;
-    if release.has_epoch_headers() {
+    if release.has_epoch_headers(size) {
         epoch_headers::check_hidden(&cluster)?;
     }
     contents::add_more(&cluster)?;
@@ -126,12 +125,12 @@ pub fn open(release: &Release, size: Size, dir: &Path) -> Result<String> {
     Ok(format!("{} lines compared", expected.len()))
 }
 
-fn describe(cluster: &Cluster, release: &Release, source: Option<&Broker>) -> Result<Vec<String>> {
+fn describe(cluster: &Cluster, release: &Release, size: Size, source: Option<&Broker>) -> Result<Vec<String>> {
     let mut lines = contents::describe(cluster, release)?;
     if release.has_holes() {
         lines.extend(hole::describe(cluster.nodes()[0])?);
     }
-    if release.has_epoch_headers() {
+    if release.has_epoch_headers(size) {
         lines.extend(epoch_headers::describe(cluster)?);
     }
     if let Some(source) = source {

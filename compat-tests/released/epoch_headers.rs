@@ -1,4 +1,4 @@
-//! What the directories hold since format 7: a compacted topic with epoch headers.
+//! What the directories of three nodes hold since format 7: a compacted topic with epoch headers.
 //!
 //! If compaction removes all records of the batch that begins a leader epoch, the batch's header stays. Replicas need
 //! these headers, but several consumers stall at them. The release sent them to consumers, and later builds must not.
@@ -25,8 +25,8 @@ const LATEST: i64 = 4;
 /// The offset of the only record in the active segment.
 const LAST: i64 = 5;
 
-/// Updates one key in each of three leader epochs, and waits until each replica has compacted the updates away.
-pub fn fill(cluster: &mut Cluster) -> Result<()> {
+/// Updates one key under each of three new leaders, and waits until each replica has compacted the updates away.
+pub fn fill(cluster: &Cluster) -> Result<()> {
     let ids = cluster.ids();
     let any_time = i64::MAX.to_string();
     let configs =
@@ -34,12 +34,9 @@ pub fn fill(cluster: &mut Cluster) -> Result<()> {
     let mut leader = Leader::create(&cluster.address_list(), TOPIC, &ids, &configs)?;
     leader.wait_for_isr(&ids)?;
     write(&mut leader, "cold", FUTURE)?;
-    for _ in HEADERS {
-        // A restart of the leader begins a leader epoch, also in a cluster of one node.
-        let id = leader.id().context("the leader is unknown")?;
-        cluster.stop(id)?;
-        cluster.start_again(id)?;
-        leader.wait_for_isr(&ids)?;
+    // The first node leads at the beginning, and again at the end.
+    for id in ids.iter().rev() {
+        leader.move_to(*id)?;
         write(&mut leader, "hot", FUTURE)?;
     }
     write(&mut leader, "hot", FUTURE)?;
