@@ -27,7 +27,7 @@ pub enum StartError {
     #[error(transparent)]
     Lock(#[from] LockError),
     /// The directory is not formatted.
-    #[error("{} is not formatted: run `ottla format` first", .0.display())]
+    #[error("{} is not formatted: mount its disk. If it is new, run `ottla format` first", .0.display())]
     NotFormatted(PathBuf),
     /// The directory's `meta.properties` is unreadable.
     #[error(transparent)]
