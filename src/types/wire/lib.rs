@@ -1,5 +1,5 @@
-//! Kafka's wire protocol: request and response headers, the table of APIs, and the layout of messages. This is the only
-//! crate that deals with API versions.
+//! Kafka's wire protocol: request and response headers, the table of APIs, and the layout of messages. Handlers never
+//! see a request's API version; they ask [`Context`] what that version supports.
 //!
 //! How a request is served:
 //!
