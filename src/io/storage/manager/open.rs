@@ -24,7 +24,9 @@ pub enum LogManagerError {
     #[error("{path}: {error}", path = .0.display(), error = .1)]
     MetaProperties(PathBuf, MetaPropertiesError),
     /// No directory is formatted.
-    #[error("none of the log directories ({0}) is formatted: mount their disks. If they are new, run `ottla format` first")]
+    #[error(
+        "none of the log directories ({0}) is formatted: mount their disks. If they are new, run `ottla format` first"
+    )]
     NotFormatted(String),
     /// A directory belongs to another node.
     #[error("{} belongs to node {found}, not to node {expected}: use its node.id or another directory", .dir.display())]
