@@ -31,7 +31,8 @@ fn layout() -> Layout {
         .with("transaction.state.log.num.partitions", "1")
         .with("share.coordinator.state.topic.num.partitions", "1")
         .with("log.cleaner.backoff.ms", "200")
-        .with("log.initial.task.delay.ms", "0")
+        // Kafka logs an error if its first check of retention overlaps with the start of its cleaner.
+        .with("log.initial.task.delay.ms", "5000")
         .with("log.retention.check.interval.ms", "500")
 }
 
