@@ -1,5 +1,5 @@
 //! Writes the results into the manual. The reference page is generated whole, and the page on performance takes its
-//! figures and plots from there. All figures on both are of one build on one machine.
+//! figures and plots from there. All figures on both are of one build on one kind of machine.
 
 mod machine;
 mod performance;

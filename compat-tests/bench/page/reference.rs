@@ -10,7 +10,7 @@ const SECTION: &str = "\n## ";
 const INTRODUCTION: &str = "# Bench
 
 All figures of `cargo x bench`, which writes this page with `--page`. [Performance](../performance.md) explains those
-that matter most. They are of one build on one machine:
+that matter most. They are of one build on one kind of machine:
 ";
 
 const METHOD: &str = "## Method
