@@ -36,7 +36,8 @@ pub struct Wanted {
 /// Who gets the batches, which decides whether they are checked for damage first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// Checked within `ottla.read.check.max.bytes.per.second`.
+    /// Checked within `ottla.read.check.max.bytes.per.second`. Beyond that rate, checked unless they were written or
+    /// checked in the last few minutes.
     Consumer,
     /// Checked unless they were just written. A follower reads remote storage itself.
     Follower,

@@ -49,7 +49,7 @@ keys! {
     "ottla.scrub.max.bytes.per.second" Long "16777216" at_least(65_536), Low ReadOnly,
         "Limit for the scrubber's reads from each log directory.";
     "ottla.read.check.max.bytes.per.second" Long "33554432" at_least(-1), Medium ReadOnly,
-        "How many bytes a broker checks for damage on their way to consumers; the rest is sent unchecked. -1 checks all.";
+        "Up to this rate, a broker checks all records for damage on their way to consumers. Beyond it, it trusts those that were written or checked in the last few minutes. -1 checks all, and 0 none.";
     "ottla.repair.max.bytes.per.second" Long "104857600" at_least(65_536), Low ReadOnly,
         "Limit on each broker for repairs, and separately for ottla partition verify and for replicas that the controller adds.";
     "ottla.set.aside.retention.ms" Long "604800000" at_least(0), Low ReadOnly,

@@ -269,6 +269,7 @@ impl Log {
             active.set_size(position + bytes);
         }
         self.readers.note_append(first.base, now);
+        active.positions.lock().recent.note(position..position + bytes, now);
         let end = last.last().plus(1);
         // Show the new log end offset to readers only now that `index_batches` has updated the first unstable offset.
         // In the other order, a follower's fetch could advance the high watermark in between, and the last stable

@@ -3,12 +3,14 @@
 //! cannot serve this purpose, because it lacks the first offset of its batches.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::{Arc, Weak};
 
 use host::sync::Mutex;
 use host::system::PerProcess;
-use model::Offset;
+use model::{Offset, Timestamp};
 
+use super::recent::Recent;
 use super::segment::Segment;
 
 /// Of the batch boundaries that appends create, one is remembered about every this many bytes. Each boundary in between
@@ -41,6 +43,8 @@ pub(super) struct Positions {
     newest: VecDeque<Boundary>,
     /// The ends of reads, each with the number of readers that have not continued from there yet.
     bookmarks: VecDeque<(Boundary, u32)>,
+    /// The batches that were recently written or verified.
+    pub(super) recent: Recent,
     /// Changes with each truncation.
     version: u64,
 }
@@ -131,6 +135,13 @@ impl Positions {
             self.bookmarks.pop_front();
         }
         self.bookmarks.push_back((end, 1));
+    }
+
+    /// Notes that a read has found these batches intact, unless the positions were cleared since `version` was taken.
+    pub(super) fn note_checked(&mut self, bytes: Range<u64>, now: Timestamp, version: u64) {
+        if version == self.version && !bytes.is_empty() {
+            self.recent.note(bytes, now);
+        }
     }
 
     /// Returns the file position of `offset` if an earlier read has ended there. The position is returned only once for

@@ -52,6 +52,11 @@ impl Slice {
         }
     }
 
+    /// Returns the file positions of the batches.
+    pub(super) fn bytes(&self) -> Range<u64> {
+        self.position..self.position + u64::from(self.len)
+    }
+
     /// Reads the bytes into memory. Blocks on the disk.
     pub fn read_all(&self) -> io::Result<Bytes> {
         let mut bytes = vec![0; self.len as usize];
@@ -147,24 +152,25 @@ impl Log {
     /// [`StorageError::Corrupt`] if the position of `from` cannot be found, if its batch has a wrong base offset, or if
     /// its record was lost to damage.
     pub fn read(&self, from: Offset, max_bytes: usize, upto: Offset, min_one_batch: bool) -> Result<Slice, ReadError> {
-        self.read_with(from..upto, ReadSize { min_one_batch, ..ReadSize::at_most(max_bytes) }, |_| false)
+        self.read_with(from..upto, ReadSize { min_one_batch, ..ReadSize::at_most(max_bytes) }, |_, _| None)
     }
 
     /// Returns at least one batch as [`Log::read`] does, and ends before the first damaged one.
     pub fn read_checked(&self, offsets: Range<Offset>, max_bytes: usize) -> Result<Slice, ReadError> {
-        self.read_with(offsets, ReadSize::at_most(max_bytes), |_| true)
+        self.read_with(offsets, ReadSize::at_most(max_bytes), |_, slice| Some(slice.position))
     }
 
-    /// As [`Log::read`]. If the segment is suspect, or if `should_check` says so, reads the batches to check them.
+    /// As [`Log::read`], but checks the batches from the file position that `check_from` returns. If the segment is
+    /// suspect, checks them all.
     pub(super) fn read_with(
         &self,
         offsets: Range<Offset>,
         size: ReadSize,
-        should_check: impl Fn(&Slice) -> bool,
+        check_from: impl Fn(&Segment, &Slice) -> Option<u64>,
     ) -> Result<Slice, ReadError> {
         self.check_online()?;
         let culprit = Cell::new(None);
-        let slice = self.retry_if_corrupt(|| self.plan(offsets.clone(), size, &should_check, &culprit));
+        let slice = self.retry_if_corrupt(|| self.plan(offsets.clone(), size, &check_from, &culprit));
         self.check_retained(offsets.start)?;
         if let (Err(ReadError::Storage(StorageError::Corrupt(_))), Some(base)) = (&slice, culprit.get()) {
             self.repair().suspect(&self.view.segment_with(base).0);
@@ -207,7 +213,7 @@ impl Log {
         &self,
         Range { start: from, end: upto }: Range<Offset>,
         ReadSize { max_bytes, min_one_batch, ends_at_unusual, .. }: ReadSize,
-        should_check: impl Fn(&Slice) -> bool,
+        check_from: impl Fn(&Segment, &Slice) -> Option<u64>,
         culprit: &Cell<Option<Offset>>,
     ) -> Result<Slice, ReadError> {
         let log_end = self.view.end();
@@ -276,7 +282,8 @@ impl Log {
             };
             if first.end() > limit {
                 // A damaged header can make the batch seem to reach beyond `upto`.
-                self.good_part(&segment, size, segment_end, slice_upto(first.end(), first.last_offset.plus(1)))?;
+                let batch = slice_upto(first.end(), first.last_offset.plus(1));
+                self.good_part(&segment, (size, segment_end), batch, first.position)?;
                 break;
             }
             let max = (max_bytes as u64).min(i32::MAX as u64);
@@ -299,8 +306,11 @@ impl Log {
             if ends_at_unusual {
                 slice = slice.through_first_unusual()?;
             }
-            let is_checked = condition.is_suspect || should_check(&slice);
-            return Ok(if is_checked { self.good_part(&segment, size, segment_end, slice)? } else { slice });
+            let unchecked = if condition.is_suspect { Some(slice.position) } else { check_from(&segment, &slice) };
+            return match unchecked {
+                Some(position) => Ok(self.good_part(&segment, (size, segment_end), slice, position)?),
+                None => Ok(slice),
+            };
         }
         Ok(Slice::empty(from))
     }

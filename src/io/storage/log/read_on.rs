@@ -8,7 +8,7 @@
 //! client would notice damage there. We therefore compare the first batch's base offset with the expected one, unless
 //! the batch was just written.
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -19,6 +19,17 @@ use super::positions::{Boundary, SPACING};
 use super::read::{position_of, whole_batches};
 use super::segment::Segment;
 use super::{Log, ReadError, Slice};
+
+/// Which batches of a read are checked for damage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verify {
+    /// None of them.
+    Nothing,
+    /// Those that were neither written nor checked in the last few minutes.
+    Stale,
+    /// All of them.
+    Everything,
+}
 
 /// How much a read may return.
 #[derive(Clone, Copy, Debug)]
@@ -47,33 +58,48 @@ impl ReadSize {
 
 impl Log {
     /// As [`Log::read`], but remembers where the slice ends, so that the reader's next read is cheaper. A large slice
-    /// may be up to 64 KiB shorter than its limit permits. If the segment may be damaged, or if `should_check` returns
-    /// true, also reads the batches to check them.
+    /// may be up to 64 KiB shorter than its limit permits. Also reads and checks the batches that `choose_check` asks
+    /// for, or all of them if the segment may be damaged.
     pub fn read_on(
         &self,
         offsets: Range<Offset>,
         size: ReadSize,
         now: Timestamp,
-        should_check: impl Fn(&Slice) -> bool,
+        choose_check: impl Fn(&Slice) -> Verify,
     ) -> Result<Slice, ReadError> {
-        let is_checked = OnceCell::new();
-        let should_check = |slice: &Slice| *is_checked.get_or_init(|| should_check(slice));
-        let from_file = || self.read_with(offsets.clone(), size, should_check);
+        let chosen = OnceCell::new();
+        let checked_from = Cell::new(None);
+        let check_from = |segment: &Segment, slice: &Slice| {
+            let position = match chosen.get_or_init(|| choose_check(slice)) {
+                Verify::Nothing => None,
+                Verify::Stale => segment.positions.lock().recent.first_stale(slice.bytes(), now),
+                Verify::Everything => Some(slice.position),
+            };
+            checked_from.set(position);
+            position
+        };
+        let from_file = || self.read_with(offsets.clone(), size, check_from);
         if offsets.is_empty() {
             return from_file();
         }
         let (segment, _) = self.view.segment_with(offsets.start);
         let version = segment.positions.lock().version();
+        let has_right_base = |slice: &Slice| self.is_fresh(slice.from, now) || begins_as_planned(slice);
         let slice = match self.plan_from_bookmark(&segment, offsets.clone(), size) {
-            Some(slice) if !should_check(&slice) && (self.is_fresh(slice.from, now) || begins_as_planned(&slice)) => {
-                slice
-            }
+            Some(slice) if check_from(&segment, &slice).is_none() && has_right_base(&slice) => slice,
             _ => from_file()?,
         };
         let is_of_segment = slice.file.as_ref().zip(segment.file_if_open()).is_some_and(|(a, b)| Arc::ptr_eq(a, &b));
-        if is_of_segment && !slice.ends_at_roll {
-            let end = Boundary { offset: slice.next_offset, position: slice.position + u64::from(slice.len) };
-            segment.positions.lock().leave_bookmark(end, version);
+        if !is_of_segment {
+            return Ok(slice);
+        }
+        let end = Boundary { offset: slice.next_offset, position: slice.bytes().end };
+        let mut positions = segment.positions.lock();
+        if !slice.ends_at_roll {
+            positions.leave_bookmark(end, version);
+        }
+        if let Some(start) = checked_from.get() {
+            positions.note_checked(start..end.position, now, version);
         }
         Ok(slice)
     }

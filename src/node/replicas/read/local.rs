@@ -2,7 +2,7 @@
 //! limited to the page cache, and whether its batches are checked for damage before they are sent.
 
 use model::Offset;
-use storage::log::{Boundary, Log, ReadError, Slice};
+use storage::log::{Boundary, Log, ReadError, Slice, Verify};
 
 use super::{Batches, Purpose, Records, Wanted};
 use crate::throttles::ReadChecks;
@@ -19,15 +19,16 @@ pub fn in_turn<T>(log: &Log, read: impl FnOnce() -> T) -> T {
 
 pub(super) fn read(log: &Log, wanted: &Wanted, checks: &ReadChecks) -> Result<Option<Records>, ReadError> {
     let now = host::clock::now();
-    let should_check = |slice: &Slice| match (checks, wanted.purpose) {
-        (ReadChecks::All, _) | (_, Purpose::Repair | Purpose::Search) => true,
-        _ if log.is_fresh(slice.from, now) => false,
-        (_, Purpose::Follower) => true,
-        (ReadChecks::Within(rate), Purpose::Consumer) => rate.try_take(slice.len as usize),
-        (ReadChecks::None, Purpose::Consumer) => false,
+    let choose_check = |slice: &Slice| match (checks, wanted.purpose) {
+        (ReadChecks::All, _) | (_, Purpose::Repair | Purpose::Search) => Verify::Everything,
+        _ if log.is_fresh(slice.from, now) => Verify::Nothing,
+        (_, Purpose::Follower) => Verify::Everything,
+        (ReadChecks::Within(rate), Purpose::Consumer) if rate.try_take(slice.len as usize) => Verify::Everything,
+        (ReadChecks::Within(_), Purpose::Consumer) => Verify::Stale,
+        (ReadChecks::None, Purpose::Consumer) => Verify::Nothing,
     };
     let read = || {
-        let slice = log.read_on(wanted.offsets.clone(), wanted.size, now, should_check)?;
+        let slice = log.read_on(wanted.offsets.clone(), wanted.size, now, choose_check)?;
         if slice.len == 0 {
             return Ok(None);
         }

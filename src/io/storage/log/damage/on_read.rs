@@ -15,21 +15,21 @@ use crate::log::segment::Segment;
 use crate::log::{Log, Slice};
 
 impl Log {
-    /// Returns the part of `slice` before its first damaged batch. `size` is the segment's size in bytes, and `end` is
-    /// its end offset.
+    /// Returns the part of `slice` before its first damaged batch. The batches before the file position `check_from`
+    /// are known to be intact. `size` is the segment's size in bytes, and `end` is its end offset.
     ///
     /// # Errors
     /// `InvalidData` if the first batch is damaged.
     pub(in crate::log) fn good_part(
         &self,
         segment: &Segment,
-        size: u64,
-        end: Offset,
+        (size, end): (u64, Offset),
         slice: Slice,
+        check_from: u64,
     ) -> io::Result<Slice> {
         let Some(file) = &slice.file else { return Ok(slice) };
-        let bytes = slice.position..slice.position + u64::from(slice.len);
-        let (position, next_offset) = self.walk_intact(segment, file, (size, end), bytes.clone())?;
+        let bytes = slice.bytes();
+        let (position, next_offset) = self.walk_intact(segment, file, (size, end), check_from..bytes.end)?;
         if position == bytes.end {
             return Ok(slice);
         }

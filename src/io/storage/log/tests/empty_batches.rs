@@ -4,7 +4,7 @@ use model::batch::{Batch, BatchSettings, empty_batch_header};
 use model::{Offset, Timestamp};
 
 use super::kit::*;
-use crate::log::{Log, ReadSize, Slice, Unread};
+use crate::log::{Log, ReadSize, Slice, Unread, Verify};
 
 /// Appends a batch of one record, as a follower does. With `is_empty`, appends only its header.
 fn append(log: &Log, timestamp: i64, is_empty: bool) {
@@ -78,11 +78,11 @@ fn a_read_that_ends_at_an_empty_batch_checks_nothing_beyond_it() {
     let size = ReadSize { ends_at_unusual: true, ..ReadSize::at_most(1 << 20) };
     // The second read finds the bookmark of the first.
     for (from, next_offset) in [(0, 3), (3, 5), (2, 3), (5, 6)] {
-        let should_check = |slice: &Slice| {
+        let choose_check = |slice: &Slice| {
             assert_eq!(slice.next_offset, Offset(next_offset), "from {from}");
-            true
+            Verify::Everything
         };
-        let slice = log.read_on(Offset(from)..log.end_offset(), size, NOW, should_check).unwrap();
+        let slice = log.read_on(Offset(from)..log.end_offset(), size, NOW, choose_check).unwrap();
         assert_eq!(slice.next_offset, Offset(next_offset), "from {from}");
     }
 }

@@ -5,7 +5,7 @@ use model::{LeaderEpoch, Offset};
 use proptest::prelude::*;
 
 use super::kit::*;
-use crate::log::{Log, LogConfig, OpenOptions, ReadSize};
+use crate::log::{Log, LogConfig, OpenOptions, ReadSize, Verify};
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -169,7 +169,7 @@ impl World {
                 continue;
             }
             let size = ReadSize::at_most(max_bytes);
-            let slice = self.log.read_on(*from..upto, size, NOW, |_| false).unwrap();
+            let slice = self.log.read_on(*from..upto, size, NOW, |_| Verify::Nothing).unwrap();
             let expected = self.log.read(*from, max_bytes, upto, true).unwrap();
             assert_eq!(slice.read_all().unwrap(), expected.read_all().unwrap(), "{slice:?} {expected:?}");
             assert_eq!(slice.ends_at_roll, expected.ends_at_roll);

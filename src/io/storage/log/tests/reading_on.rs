@@ -1,15 +1,15 @@
 //! Reads that go on where another has ended.
 
-use model::Offset;
+use model::{Offset, Timestamp};
 
 use super::kit::*;
-use crate::log::{Log, LogConfig, ReadError, ReadSize, Slice};
+use crate::log::{Log, LogConfig, ReadError, ReadSize, Slice, Verify};
 
 const MIB: usize = 1 << 20;
 
 fn read_on(log: &Log, from: Offset, min_bytes: usize) -> Result<Slice, ReadError> {
     let size = ReadSize { min_bytes, ..ReadSize::at_most(MIB) };
-    log.read_on(from..log.end_offset().plus(-2), size, NOW, |_| false)
+    log.read_on(from..log.end_offset().plus(-2), size, NOW, |_| Verify::Nothing)
 }
 
 /// Returns a log of 5 MB, and the offset after the first read.
@@ -60,7 +60,7 @@ fn a_checked_read_finds_the_damage_at_once() {
     let (log, from) = begun(&dir);
     empty_files(&dir);
     let size = ReadSize::at_most(MIB);
-    log.read_on(from..log.end_offset(), size, NOW, |_| true).unwrap_err();
+    log.read_on(from..log.end_offset(), size, NOW, |_| Verify::Everything).unwrap_err();
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn a_reader_that_goes_on_does_not_jump_to_a_wrong_base_offset() {
     let (log, from) = begun(&dir);
     misplace(&log, from, from.0 + 16);
     let size = ReadSize::at_most(MIB);
-    log.read_on(from..log.end_offset(), size, NOW.plus_ms(1_000), |_| false).unwrap_err();
+    log.read_on(from..log.end_offset(), size, NOW.plus_ms(1_000), |_| Verify::Nothing).unwrap_err();
 }
 
 #[test]
@@ -105,4 +105,49 @@ fn a_wrong_base_offset_after_a_slice_misleads_no_other_reader() {
     misplace(&log, after_slice, 4);
     assert_eq!(read_on(&log, Offset(0), 1).unwrap().next_offset, after_slice);
     assert_eq!(read_on(&log, Offset(4), 1).unwrap().position, 4 * (log.size() / 500));
+}
+
+const LATER: Timestamp = Timestamp(NOW.0 + 5 * 60_000);
+
+/// Changes the last byte of the batch at `offset`.
+fn alter(log: &Log, offset: i64) {
+    let slice = log.read(Offset(offset), 1, log.end_offset(), true).unwrap();
+    slice.file.as_ref().unwrap().write_all_at(b"!", slice.bytes().end - 1).unwrap();
+}
+
+/// Reads as a consumer does that is too fast to have everything checked. Returns the offset after the read.
+fn read_fast(log: &Log, offsets: std::ops::Range<i64>, now: Timestamp) -> Result<i64, ReadError> {
+    let offsets = Offset(offsets.start)..Offset(offsets.end);
+    Ok(log.read_on(offsets, ReadSize::at_most(MIB), now, |_| Verify::Stale)?.next_offset.0)
+}
+
+#[test]
+fn a_fast_reader_gets_recent_batches_unchecked_and_stops_at_damage_in_old_ones() {
+    let dir = tempfile::tempdir().unwrap();
+    let (log, _) = begun(&dir);
+    alter(&log, 20);
+    assert_eq!(read_fast(&log, 0..50, NOW).unwrap(), 50);
+    assert_eq!(read_fast(&log, 0..50, LATER).unwrap(), 20);
+    read_fast(&log, 20..50, LATER).unwrap_err();
+}
+
+#[test]
+fn fast_readers_of_one_range_check_each_batch_once_in_a_few_minutes() {
+    let dir = tempfile::tempdir().unwrap();
+    let (log, _) = begun(&dir);
+    assert_eq!(read_fast(&log, 0..50, LATER).unwrap(), 50);
+    alter(&log, 20);
+    alter(&log, 50);
+    assert_eq!(read_fast(&log, 10..40, LATER).unwrap(), 40);
+    assert_eq!(read_fast(&log, 10..90, LATER).unwrap(), 50, "only the batches from 50 on are checked");
+    assert_eq!(read_fast(&log, 10..90, LATER.plus_ms(5 * 60_000)).unwrap(), 20);
+}
+
+#[test]
+fn a_fast_reader_trusts_nothing_that_an_earlier_process_wrote() {
+    let dir = tempfile::tempdir().unwrap();
+    drop(begun(&dir));
+    let log = unclean(&dir, LogConfig::default());
+    alter(&log, 20);
+    assert_eq!(read_fast(&log, 0..50, NOW).unwrap(), 20);
 }
