@@ -5,6 +5,7 @@ mod contents;
 pub mod directories;
 mod epoch_headers;
 mod hole;
+pub mod incidents;
 pub mod queues_and_tiers;
 pub mod schemas_and_mirrors;
 
@@ -31,6 +32,7 @@ pub const RELEASES: &[Release] = &[
     Release { format: 5, commit: "c856eed75fdba279a75314d9a08c8ad8e1d48be3" },
     Release { format: 6, commit: "3bebff5decfcf68fb137759eb25bcd3d581073d9" },
     Release { format: 7, commit: "230e5cd99bbf26a713aa42d4bc40f00b583f4246" },
+    Release { format: 8, commit: "6af1581f230d948a22ec884d1a59ec7aca3b26e5" },
 ];
 
 /// The number of nodes of a stored cluster.
@@ -80,6 +82,11 @@ impl Release {
     /// replicas keeps such headers.
     pub fn has_epoch_headers(&self, size: Size) -> bool {
         self.format >= 7 && size == Size::Three
+    }
+
+    /// Returns true if the release's archive has the directories of each [`incidents::Incident`].
+    pub fn has_incidents(&self) -> bool {
+        self.format >= 8
     }
 
     /// Returns the release's `ottla`, which is built from the git history on first use.

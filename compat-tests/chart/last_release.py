@@ -10,8 +10,8 @@ from sandbox import HOME
 from support import expect, refused, run
 from traffic import Traffic
 
-# Ottla 0.5.0.
-COMMIT = "230e5cd99bbf26a713aa42d4bc40f00b583f4246"
+# Ottla 0.6.0.
+COMMIT = "6af1581f230d948a22ec884d1a59ec7aca3b26e5"
 # Longer than a broker of this check takes to become ready by itself.
 DELAY = 15
 
@@ -25,7 +25,7 @@ def last_release(kubelet: Kubelet) -> None:
     traffic = Traffic(release, {})
     traffic.expect_progress()
 
-    # These values lack the new chart's defaults.
+    # These values lack any defaults that the new chart has added.
     manifests = helm("upgrade", "ottla", CHART, *release.options, "--reuse-values", "--dry-run=server")
     expect("the default delay applies to reused values", "initialDelaySeconds: 35\n" in manifests, True)
     release.apply_rendered()

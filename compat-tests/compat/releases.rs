@@ -5,6 +5,7 @@ use anyhow::Result;
 use super::harness::Harness;
 use super::{Entry, Tier};
 use crate::crash::node_failures::upgrade;
+use crate::released::incidents::Incident;
 use crate::released::{RELEASES, Release, Size, directories};
 
 pub fn entries() -> Vec<Entry> {
@@ -26,7 +27,21 @@ pub fn entries() -> Vec<Entry> {
             Entry::isolated_with(format!("rolling upgrade from format {format}"), release, roll).tier(Tier::All),
         ]
     };
-    RELEASES.iter().flat_map(of).map(|entry| entry.needs(&[])).collect()
+    let mut entries = Vec::from_iter(RELEASES.iter().flat_map(of));
+    for release in RELEASES.iter().filter(|release| release.has_incidents()) {
+        for incident in Incident::ALL {
+            let name = format!("released directories with {}, format {}", incident.name(), release.format);
+            entries.push(Entry::isolated_with(name, (release, incident), open_after).tier(Tier::Test));
+        }
+    }
+    entries.into_iter().map(|entry| entry.needs(&[])).collect()
+}
+
+fn open_after(harness: &Harness, name: &str, (release, incident): (&'static Release, Incident)) -> Result<String> {
+    if harness.options.record {
+        directories::write_if_missing(release, &harness.folder(name)?)?;
+    }
+    incident.open(release, &harness.folder(name)?)
 }
 
 fn open(harness: &Harness, name: &str, (release, size): (&'static Release, Size)) -> Result<String> {

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
+use super::incidents::Incident;
 use super::schemas_and_mirrors::{self, SchemasAndMirrors};
 use super::{Release, Size, archive, contents, epoch_headers, hole, queues_and_tiers};
 use crate::differential::difference;
@@ -18,12 +19,12 @@ use crate::wait::{self, eventually, ready_if};
 
 /// How long the nodes may take until all partitions and coordinators are loaded.
 const TIMEOUT: Duration = Duration::from_secs(60);
-const CONTENTS: &str = "contents.txt";
+pub(super) const CONTENTS: &str = "contents.txt";
 /// The folder that the nodes tier to.
 const STORE: &str = "store";
 /// The folder of the cluster that is mirrored, and its port, which follows those of the voters.
 const SOURCE: &str = "source";
-const SOURCE_PORT: u16 = port::FIXED + cluster::IDS.len() as u16;
+pub(super) const SOURCE_PORT: u16 = port::FIXED + cluster::IDS.len() as u16;
 
 /// Runs the release and stores its directories, unless they exist. One node is shut down; three nodes are killed.
 ///
@@ -40,7 +41,14 @@ pub fn write_if_missing(release: &Release, dir: &Path) -> Result<()> {
     for size in sizes {
         write(release, size, &dir.join(size_name(size)), &stored.join(size_name(size)))?;
     }
-    archive::pack(release, &stored, &sizes.map(size_name))
+    let mut folders = Vec::from(sizes.map(size_name));
+    if release.has_incidents() {
+        for incident in Incident::ALL {
+            incident.write(release, &dir.join(incident.name()), &stored.join(incident.name()))?;
+            folders.push(incident.name());
+        }
+    }
+    archive::pack(release, &stored, &folders)
 }
 
 fn write(release: &Release, size: Size, dir: &Path, stored: &Path) -> Result<()> {
@@ -185,7 +193,7 @@ fn size_name(size: Size) -> &'static str {
     if size == Size::One { "one-node" } else { "three-nodes" }
 }
 
-fn folder_name(node: &Node) -> String {
+pub(super) fn folder_name(node: &Node) -> String {
     format!("node-{}", node.layout().node_id)
 }
 
@@ -193,7 +201,7 @@ fn log_dir(node: &Node) -> Result<PathBuf> {
     node.log_dirs().pop().context("the node has no log directory")
 }
 
-fn copy(from: &Path, to: &Path) -> Result<()> {
+pub(super) fn copy(from: &Path, to: &Path) -> Result<()> {
     std::fs::create_dir_all(to)?;
     for entry in std::fs::read_dir(from).with_context(|| from.display().to_string())? {
         let entry = entry?;

@@ -121,12 +121,12 @@ impl SchemasAndMirrors<'_> {
     }
 }
 
-fn run(addresses: &str, line: &str, input: &str) -> Result<String> {
+pub(super) fn run(addresses: &str, line: &str, input: &str) -> Result<String> {
     programs::ottla(&Vec::from_iter(line.split(' ').chain(["-b", addresses])), input.as_bytes())?.ok()
 }
 
 /// Returns some fields of a command's output. Later releases may add others.
-fn fields(json: &str, pointers: &[&str]) -> Result<String> {
+pub(super) fn fields(json: &str, pointers: &[&str]) -> Result<String> {
     let object: Value = serde_json::from_str(json)?;
     let mut values = Vec::new();
     for pointer in pointers {
