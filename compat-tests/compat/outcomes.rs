@@ -10,6 +10,7 @@ mod consumer;
 mod counts;
 mod full_disks;
 mod lost_quorum;
+mod no_settings;
 mod producer;
 mod real_clients;
 mod recording;
@@ -38,7 +39,7 @@ pub fn entries() -> Vec<Entry> {
         let needs: &[Need] = match row.load {
             Load::Java { .. } => &[Need::Java],
             Load::Librdkafka { .. } => &[Need::Kcat],
-            Load::NearlyFull { .. } => &[Need::FileSystems],
+            Load::NearlyFull { .. } | Load::PowerCut => &[Need::FileSystems],
             _ => &[],
         };
         entries.push(Entry::isolated(format!("{CHECK}{}", row.name), with_recording).tier(row.tier).needs(needs));
@@ -65,6 +66,9 @@ fn with_recording(harness: &Harness, name: &str) -> Result<String> {
         ensure!(page.contains(words), "docs/reference/differences.md does not list `{words}`");
         ensure!(worse.contains(&count), "the listed difference is gone: {ours}; Apache Kafka: {theirs}");
         worse.retain(|other| *other != count);
+    }
+    if row.has_no_settings && harness.judges_ottla() {
+        ensure!(ours.are_all_zero(), "the defaults are not safe: {ours}");
     }
     ensure!(worse.is_empty(), "worse in {worse:?}: {ours}; Apache Kafka: {theirs}");
     Ok(format!("{ours}; Apache Kafka: {theirs}"))
@@ -98,6 +102,9 @@ fn run(harness: &Harness, name: &str, row: &Row, kind: Kind) -> Result<Counts> {
         Load::CutOffTogether => lost_quorum::cut_off_together(stage),
         Load::PauseWithoutQuorum => lost_quorum::with_a_paused_follower(stage),
         Load::StopWithoutQuorum => lost_quorum::with_a_stopping_follower(stage),
+        Load::PowerCut => no_settings::power_cut(stage),
+        Load::LostBroker => no_settings::lost_broker(stage),
+        Load::RestingGroup => no_settings::resting_group(stage),
         Load::NearlyFull { rounds, .. } => full_disks::write_and_read(stage, rounds),
         Load::SlowUploads => uploads::beside_a_producer(stage),
         Load::Java { kib } => real_clients::java(stage, &harness.tools, kib),
@@ -106,5 +113,6 @@ fn run(harness: &Harness, name: &str, row: &Row, kind: Kind) -> Result<Counts> {
     stage.nodes.check_health()?;
     row.producer.check_used()?;
     row.consumer.check_used()?;
-    Ok(counts)
+    // How much Kafka's defaults lose depends on timing, so a recording holds only whether they lose anything.
+    Ok(if row.has_no_settings { counts.whether_any() } else { counts })
 }

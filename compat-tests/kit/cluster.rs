@@ -262,6 +262,18 @@ impl Cluster {
         Ok(())
     }
 
+    /// Leaves all nodes with only these properties, and those that connect them.
+    ///
+    /// # Errors
+    /// The configuration cannot be written.
+    pub fn keep_only(&mut self, keys: &[(&str, &str)]) -> Result<()> {
+        for Server { node, .. } in self.servers.iter_mut().chain(&mut self.controllers) {
+            let only = Some(keys.iter().map(|(key, _)| (*key).to_owned()).collect());
+            *node = node.with_layout(Layout { only, ..node.layout().clone() })?;
+        }
+        Ok(())
+    }
+
     /// Kills all brokers and controllers at once: none sees another end.
     pub fn kill_all(&mut self) {
         let servers = self.controllers.iter_mut().chain(&mut self.servers);

@@ -43,6 +43,8 @@ pub struct Layout {
     pub environment: Vec<(&'static str, String)>,
     /// Additional properties, which override the generated ones.
     pub extra: Vec<(String, String)>,
+    /// If set, the file has only these keys, and those without which the node cannot run.
+    pub only: Option<Vec<String>>,
 }
 
 /// A listener in addition to the default PLAINTEXT listener.
@@ -72,6 +74,7 @@ impl Default for Layout {
             listeners: Vec::new(),
             environment: Vec::new(),
             extra: Vec::new(),
+            only: None,
         }
     }
 }
@@ -125,10 +128,21 @@ impl Layout {
         ];
         properties.retain(|(key, _)| !self.extra.iter().any(|(other, _)| other == key));
         let extra = self.extra.iter().map(|(key, value)| (key.as_str(), value.clone()));
-        properties.into_iter().chain(extra).fold(String::new(), |mut text, (key, value)| {
-            // Writing to a String never fails, so ignore the result.
-            let _ = writeln!(text, "{key}={value}");
-            text
-        })
+        properties.into_iter().chain(extra).filter(|(key, _)| self.has_key(key)).fold(
+            String::new(),
+            |mut text, (key, value)| {
+                // Writing to a String never fails, so ignore the result.
+                let _ = writeln!(text, "{key}={value}");
+                text
+            },
+        )
+    }
+
+    fn has_key(&self, key: &str) -> bool {
+        let Some(only) = &self.only else { return true };
+        let is_needed = ["process.roles", "node.id", "log.dirs"].contains(&key)
+            || key.contains("listener")
+            || key.starts_with("controller.quorum.");
+        is_needed || only.iter().any(|other| other == key)
     }
 }

@@ -19,6 +19,8 @@ use crate::raw::{frames, reader};
 const BLIP: Duration = Duration::from_secs(3);
 /// Longer than it takes to notice a broken link, and shorter than `replica.lag.time.max.ms`.
 const FIRST_STAGE: Duration = Duration::from_secs(8);
+/// Too short for a follower to leave the ISR.
+const LAG: Duration = Duration::from_millis(500);
 /// The writes go on for this long before and after it.
 const CALM: Duration = Duration::from_secs(2);
 /// Several times a session and `ottla.leader.recovery.wait.ms`.
@@ -42,7 +44,7 @@ pub fn during_writes(stage: &mut Stage<'_>, accident: Accident) -> Result<Counts
     let is_served = match accident {
         Accident::Outage => is_served_without(stage, leader, stage.row.replicas)?,
         Accident::CutThenKill => is_served_without(stage, leader, LEADER)?,
-        Accident::Pause | Accident::Cut | Accident::ProxyRestart => true,
+        Accident::Pause | Accident::Cut | Accident::ProxyRestart | Accident::Election => true,
     };
     leader.wait_for_isr(&replicas)?;
     let lost = count_lost(leader, &written)?;
@@ -83,6 +85,20 @@ fn strike(stage: &mut Stage<'_>, accident: Accident) -> Result<()> {
             stage.nodes.kill(LEADER)?;
             network.heal();
         }
+        Accident::Election => {
+            let network = stage.nodes.network().context("the nodes have no network to cut")?;
+            let mut operator = Leader::create(&stage.nodes.address_list(), TOPIC, &[LEADER], &[])?;
+            let since = Stopwatch::start();
+            (LEADER + 1..=stage.row.replicas).for_each(|follower| network.cut(LEADER, follower));
+            std::thread::scope(|scope| {
+                scope.spawn(|| {
+                    pause::until(since, LAG);
+                    network.heal();
+                });
+                pause::until(since, LAG / 5);
+                operator.move_to(LEADER + 1)
+            })?;
+        }
         Accident::ProxyRestart => {
             let ports = Vec::from_iter(stage.proxies.iter().map(|proxy| (proxy.port, proxy.target)));
             // The followers' proxy goes first, so that they lack the last records.
@@ -100,7 +116,7 @@ fn strike(stage: &mut Stage<'_>, accident: Accident) -> Result<()> {
 }
 
 /// Starts the stopped nodes. The node `last` comes when the partition has taken a write, or has had its time.
-fn is_served_without(stage: &mut Stage<'_>, leader: &mut Leader, last: i32) -> Result<bool> {
+pub fn is_served_without(stage: &mut Stage<'_>, leader: &mut Leader, last: i32) -> Result<bool> {
     let mut stopped = stage.nodes.ids();
     stopped.retain(|id| *id != last && stage.nodes.broker(*id).is_err());
     stage.nodes.start_nodes(&stopped)?;

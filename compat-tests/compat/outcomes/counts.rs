@@ -63,6 +63,15 @@ impl Counts {
         self
     }
 
+    /// Replaces each count with 1 if it is above 0.
+    pub fn whether_any(self) -> Self {
+        Self(self.0.into_iter().map(|(count, value)| (count, value.min(1))).collect())
+    }
+
+    pub fn are_all_zero(&self) -> bool {
+        self.0.iter().all(|(_, value)| *value == 0)
+    }
+
     fn get(&self, wanted: Count) -> Option<u64> {
         self.0.iter().find(|(count, _)| *count == wanted).map(|(_, value)| *value)
     }

@@ -46,6 +46,12 @@ pub enum Load {
     PauseWithoutQuorum,
     /// The controllers are lost, and a follower is told to stop. A producer goes on writing.
     StopWithoutQuorum,
+    /// The only node loses power, after it has acknowledged records with acks=all.
+    PowerCut,
+    /// A topic is created with the default number of replicas. Its leader dies, and returns without its log.
+    LostBroker,
+    /// A group has a backlog, and no consumer for eight days.
+    RestingGroup,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,6 +66,8 @@ pub enum Accident {
     CutThenKill,
     /// The proxies in front of the leader's listeners are away for a second.
     ProxyRestart,
+    /// The followers lag for half a second, and the operator meanwhile makes one of them the leader.
+    Election,
 }
 
 /// Where the three controllers run.
@@ -81,6 +89,8 @@ pub struct Row {
     pub replicas: i32,
     pub record_bytes: usize,
     pub tier: Tier,
+    /// True if the nodes have only the settings that connect them, besides those of the row.
+    pub has_no_settings: bool,
     /// A count in which Ottla is worse, and the words with which `docs/reference/differences.md` lists that.
     pub difference: Option<(Count, &'static str)>,
 }
@@ -98,6 +108,7 @@ pub fn row(name: &str, load: Load) -> Row {
         replicas: 1,
         record_bytes: 1_000,
         tier: Tier::Ci,
+        has_no_settings: false,
         difference: None,
     }
 }
@@ -134,6 +145,11 @@ impl Row {
     /// Leaves the row to `--all`.
     pub fn slow(self) -> Self {
         Self { tier: Tier::All, ..self }
+    }
+
+    /// Leaves all to the broker's defaults. Ottla's counts must then be 0, whatever Kafka's are.
+    pub fn no_settings(self) -> Self {
+        Self { has_no_settings: true, ..self }
     }
 
     pub fn differs(self, count: Count, words: &'static str) -> Self {

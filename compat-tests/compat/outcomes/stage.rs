@@ -14,7 +14,7 @@ use seed::Dice;
 
 use super::row::{Accident, Controllers, Load, Row, Settings};
 use crate::crash::node_failures::state;
-use crate::crash::power::disk::Disk;
+use crate::crash::power::disk::{Disk, FileSystem};
 use crate::kit::proxy::Proxy;
 use crate::kit::{Cluster, Kind, Layout, paths, port, segments, topology};
 use crate::raw::{Connection, admin};
@@ -45,7 +45,15 @@ impl<'a> Stage<'a> {
     pub fn start(row: &'a Row, kind: Kind, dir: &Path) -> Result<Self> {
         let mut stage =
             Self { row, nodes: nodes_of(row, kind, dir)?, proxies: Vec::new(), dir: dir.to_owned(), disk: None };
-        if let Load::NearlyFull { disk, .. } = row.load {
+        if row.has_no_settings {
+            stage.nodes.keep_only(row.broker.all())?;
+        }
+        let file_system = match row.load {
+            Load::NearlyFull { disk, .. } => Some(disk),
+            Load::PowerCut => Some(FileSystem::Ext4),
+            _ => None,
+        };
+        if let Some(disk) = file_system {
             let disk =
                 Disk::sized(disk, &stage.nodes.log_dir(LEADER)?, super::full_disks::DISK_BYTES, &mut Dice::new(0));
             stage.disk = Some(disk.map_err(|why| Skipped(format!("a disk cannot be mounted here: {why:#}")))?);
@@ -113,6 +121,24 @@ impl<'a> Stage<'a> {
         })
     }
 
+    /// Cuts the leader's power, and mounts its disk again.
+    pub fn cut_power(&mut self) -> Result<()> {
+        let disk = self.disk.as_mut().context("the leader has no disk of its own")?;
+        self.nodes.cut_power(LEADER, disk)?;
+        disk.restore(&mut Dice::new(0))
+    }
+
+    /// Compiles a C file of this folder, which the nodes then load at each start.
+    pub fn preload(&mut self, name: &str) -> Result<()> {
+        let source = paths::checkout()?.join(format!("compat-tests/compat/outcomes/{name}.c"));
+        let library = self.dir.join(format!("{name}.so"));
+        let mut compiler = Command::new("cc");
+        compiler.args(["-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", "-o"]).arg(&library).arg(source);
+        checks::shell::output(compiler)?;
+        self.nodes.set_variable("LD_PRELOAD", &library);
+        Ok(())
+    }
+
     /// The controllers must be separate.
     fn put_leader_behind_proxies(&mut self) -> Result<()> {
         let brokers = Proxy::start(port::free()?, port::free()?)?;
@@ -125,16 +151,10 @@ impl<'a> Stage<'a> {
     }
 
     fn slow_down_syncs(&mut self) -> Result<()> {
-        let source = paths::checkout()?.join("compat-tests/compat/outcomes/slow_syncs.c");
-        let library = self.dir.join("slow_syncs.so");
         let count = self.dir.join(SYNC_COUNT);
-        let mut compiler = Command::new("cc");
-        compiler.args(["-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", "-o"]).arg(&library).arg(source);
-        checks::shell::output(compiler)?;
         std::fs::write(&count, "")?;
-        self.nodes.set_variable("LD_PRELOAD", &library);
         self.nodes.set_variable("SYNC_COUNT", &count);
-        Ok(())
+        self.preload("slow_syncs")
     }
 
     fn create_topic(&self) -> Result<()> {

@@ -2,7 +2,7 @@
 //! others are the ends of a setting's range.
 
 use super::counts::Count;
-use super::row::Accident::{Cut, CutThenKill, Outage, Pause, ProxyRestart};
+use super::row::Accident::{Cut, CutThenKill, Election, Outage, Pause, ProxyRestart};
 use super::row::Controllers::{Combined, Separate};
 use super::row::Load::{
     Aborts, Backlog, CatchUp, Commits, Compaction, Java, Librdkafka, Producers, Retention, SlowUploads,
@@ -15,10 +15,21 @@ const SMALL: Load = Backlog { kib: 1 << 10 };
 const LARGE: Load = Backlog { kib: 5 << 10 };
 
 pub fn rows() -> Vec<Row> {
-    [consumers(), producers(), topics(), syncs(), cleanup(), replication(), real_clients(), accidents(), full_disks()]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        consumers(),
+        producers(),
+        topics(),
+        syncs(),
+        cleanup(),
+        replication(),
+        real_clients(),
+        accidents(),
+        full_disks(),
+        no_settings(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
 fn consumers() -> Vec<Row> {
@@ -207,6 +218,19 @@ fn accidents() -> Vec<Row> {
         row("a follower that stops without a quorum", Load::StopWithoutQuorum).replicas(3).topic(TWO).slow(),
     ]);
     rows
+}
+
+fn no_settings() -> Vec<Row> {
+    let bare = |name: &str, load| row(&format!("{name}, with no settings"), load).no_settings().slow();
+    vec![
+        bare("a power cut on the only node", Load::PowerCut),
+        bare("the loss of one of three brokers", Load::LostBroker).replicas(3),
+        bare("an election beside acks=1", Load::Stream(Election, Separate)).replicas(3).producer("acks=1"),
+        // One setting shortens the wait for the expiry. Without the other, a single Kafka node has no groups.
+        bare("a group that rests for eight days", Load::RestingGroup)
+            .broker("offsets.retention.check.interval.ms=500 offsets.topic.replication.factor=1")
+            .topic("retention.ms=2592000000"),
+    ]
 }
 
 fn full_disks() -> Vec<Row> {

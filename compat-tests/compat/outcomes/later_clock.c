@@ -1,0 +1,13 @@
+/* Preloaded into a broker. Its wall clock is eight days ahead. */
+#define _GNU_SOURCE
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+
+int clock_gettime(clockid_t clock, struct timespec *time) {
+    int result = syscall(SYS_clock_gettime, clock, time);
+    if (result == 0 && clock == CLOCK_REALTIME) {
+        time->tv_sec += 8 * 24 * 3600;
+    }
+    return result;
+}
