@@ -34,7 +34,9 @@ pub fn state(tools: &Tools, address: &str, node_id: i32) -> Result<String> {
     }
     let id = node_id.to_string();
     parts.push(run(config_command, &["--entity-type", "brokers", "--entity-name", &id, "--describe"])?);
-    parts.push(run(config_command, &["--entity-type", "brokers", "--entity-default", "--describe"])?);
+    let defaults = run(config_command, &["--entity-type", "brokers", "--entity-default", "--describe"])?;
+    // Ottla hides the marks of its automatic values. Kafka does not know them, and lists them as secrets.
+    parts.extend(defaults.lines().filter(|line| !line.trim_start().starts_with("ottla.automatic.")).map(str::to_owned));
     for time in ["-1", "-2", "-3", "0"] {
         let offsets = run(get_offsets, &["--time", time, "--exclude-internal-topics"])?;
         parts.extend(offsets.lines().map(|line| format!("offset at {time}: {line}")));

@@ -3,6 +3,7 @@
 use model::java_order as order;
 use sorting::Order as _;
 
+use crate::automatic::{self, MIN_ISR, MIN_ISR_MARK, TOPIC_MIN_ISR};
 use crate::layers::{Resolved, Settings};
 use crate::synonyms::{broker_synonyms, group_synonym, topic_synonyms};
 use crate::topic::resolve_topic;
@@ -111,11 +112,16 @@ pub fn describe(node: &NodeConfig, resource: Resource<'_>) -> Result<Vec<Describ
         Resource::BrokerDefault => Ok(describe_broker_default(node)),
         Resource::Topic(own) => {
             let resolved = resolve_topic(node, &valid_overrides(Scope::Topic, own))?;
-            Ok(listed(Scope::Topic, own, &resolved, |key, value| {
+            let mut all = listed(Scope::Topic, own, &resolved, |key, value| {
                 let first = topic_synonyms(key.name).first().map(|(name, _)| *name);
                 let inherited = first.map_or_else(Vec::new, |name| synonyms(node, name, key.is_sensitive()));
                 with_own_synonym(own, key, value, ConfigSource::Topic, inherited)
-            }))
+            });
+            // Show an automatic minimum in the same way for a topic as for the cluster.
+            if own.get(MIN_ISR).is_some_and(|value| value == TOPIC_MIN_ISR) {
+                all.push(automatic_mark(MIN_ISR_MARK, "1", ConfigSource::Topic));
+            }
+            Ok(all)
         }
         Resource::Group(own) => {
             let resolved = resolve_group(node, &valid_overrides(Scope::Group, own))?;
@@ -178,6 +184,20 @@ fn entry(key: &'static Key, value: Option<String>, source: ConfigSource, synonym
         synonyms,
         kind: Some(key.kind),
         doc: Some(key.doc),
+    }
+}
+
+/// Describes one of the marks of [`automatic`].
+fn automatic_mark(name: &str, value: &str, source: ConfigSource) -> DescribedConfig {
+    DescribedConfig {
+        name: name.to_owned(),
+        value: Some(value.to_owned()),
+        source,
+        is_sensitive: false,
+        read_only: true,
+        synonyms: Vec::new(),
+        kind: None,
+        doc: None,
     }
 }
 
@@ -268,6 +288,7 @@ fn broker_config_type(name: &str) -> Option<ConfigType> {
 pub fn is_secret_broker_config(name: &str) -> bool {
     !name.starts_with(RULE_PREFIX)
         && !name.starts_with(crate::APPLIED_PREFIX)
+        && !name.starts_with(automatic::PREFIX)
         && broker_config_type(name).is_none_or(|kind| kind == ConfigType::Password)
 }
 
@@ -296,6 +317,7 @@ fn describe_broker(node: &NodeConfig) -> Vec<DescribedConfig> {
     let mut raw = node.settings().clone();
     // As in Kafka, dynamic configs without effect are listed too.
     raw.extend(node.layers.dynamic().map(|(name, value)| (name.clone(), value.clone())));
+    raw.retain(|name, _| !name.starts_with(automatic::PREFIX));
     let is_public = |name: &str| keys(Scope::Broker).any(|key| key.name == name && !key.internal);
     let mut extra: Vec<(&str, Option<String>)> =
         raw.iter().filter(|(name, _)| !is_public(name)).map(|(n, v)| (n.as_str(), Some(v.clone()))).collect();
@@ -314,9 +336,14 @@ fn describe_broker(node: &NodeConfig) -> Vec<DescribedConfig> {
 
 fn describe_broker_default(node: &NodeConfig) -> Vec<DescribedConfig> {
     let cluster = &node.layers.cluster;
-    let mut set: Vec<(&str, &str)> = cluster.iter().map(|(n, v)| (n.as_str(), v.as_str())).collect();
-    order::scala_map(&mut set, cluster.len(), |(name, _)| name);
-    set.into_iter().map(|(name, value)| broker_entry(node, name, Some(value.to_owned()), false)).collect()
+    let all = cluster.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+    // Set the marks aside, so that they do not change the order of the other keys.
+    let (marks, mut set): (Vec<_>, Vec<_>) = all.partition(|(name, _)| name.starts_with(automatic::PREFIX));
+    let count = set.len();
+    order::scala_map(&mut set, count, |(name, _)| name);
+    let set = set.into_iter().map(|(name, value)| broker_entry(node, name, Some(value.to_owned()), false));
+    let marks = marks.into_iter().map(|(name, value)| automatic_mark(name, value, ConfigSource::DynamicDefaultBroker));
+    set.chain(marks).collect()
 }
 
 /// Returns the parsed configuration of a group. A key without an override takes the broker's value, or else its

@@ -13,6 +13,7 @@
 //!   changes of dynamic configs.
 
 mod address;
+pub mod automatic;
 mod describe;
 mod dynamic;
 mod effect;

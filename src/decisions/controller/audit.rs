@@ -27,9 +27,10 @@ impl Controller {
     pub(crate) fn decide_audited(&mut self, image: &Image, context: EventContext, event: Event) -> Decision {
         let is_registration = matches!(event, Event::RegisterBroker(_));
         let mut decision = self.decide_event(image, context, event);
-        // Leave a broker's registration out of the audit log. But a registration can cause configs to be set on topics
-        // that a rule protects (see `rules/pins.rs`), and those config changes are logged.
+        // Leave a broker's registration out of the audit log. But a registration can settle the minimum ISR, or cause
+        // configs to be set on topics that a rule protects (see `rules/pins.rs`), and those config changes are logged.
         let unlogged = if is_registration { decision.records.len() } else { 0 };
+        self.adjust_min_isrs(image, &mut decision.records);
         self.pin_protected_topics(image, &mut decision.records);
         let mut changes = records::changes(image, &decision.records[unlogged..], &decision.reply);
         changes.extend(refusals::of(&decision.reply));

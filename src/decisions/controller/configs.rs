@@ -4,7 +4,7 @@ mod request;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use config::Scope;
+use config::{Scope, automatic};
 use metadata::records::ConfigRecord;
 use metadata::{ConfigResource, Image, MetadataVersion, ResourceType};
 use mirroring::is_state_key;
@@ -13,8 +13,10 @@ use sorting::Collect as _;
 
 use request::{once, parse, repeated, scope, unknown_type};
 
+pub(crate) use config::automatic::MIN_ISR;
 pub(crate) use request::ConfigOperation;
 
+use crate::default_min_isr::is_automatic_topic_config;
 use crate::effective_config::to_settings;
 use crate::rules;
 use crate::topics::MAX_RECORDS;
@@ -22,7 +24,6 @@ use crate::{
     AlterConfigs, ApiError, ConfigChange, Controller, Decision, IncrementalAlterConfigs, Reply, batch_too_large,
 };
 
-pub(crate) const MIN_ISR: &str = "min.insync.replicas";
 const CORDONED: &str = "cordoned.log.dirs";
 const LONGEST_VALUE: usize = i16::MAX as usize;
 /// The maximum number of bytes that one request may write as resource names. Each changed key gets its own record, and
@@ -105,9 +106,18 @@ impl Controller {
         }
         let mut records = Vec::new();
         for (key, change) in changes {
+            if key.starts_with(automatic::PREFIX) {
+                // Ignore a deletion. Apache Kafka's brokers list these keys, so a tool that syncs configs may send one.
+                if matches!(change, ConfigOperation::Delete) {
+                    continue;
+                }
+                return Err(ApiError::new(ErrorCode::InvalidConfig, format!("Only the controller sets {key}.")));
+            }
             let old = current.get(*key);
             let new = apply_operation(resource, key, old, *change)?;
             let new = rules::stored_value(key, old, new)?;
+            // A client's value must not pass for an automatic one.
+            let new = new.map(|value| if is_automatic_topic_config(key, &value) { "1".to_owned() } else { value });
             let new = new.map(|value| kafka_spelling(resource, key, &value).unwrap_or(value));
             // Broker configs are written even if they are unchanged, because the record makes the broker reload files
             // such as key stores (KAFKA-14136).
@@ -127,6 +137,10 @@ impl Controller {
                 config_record(resource, config::MIN_FREE_CONFIRMED, wanted.get(config::MIN_FREE).cloned());
             apply_record(&mut wanted, &confirmation);
             records.push(confirmation);
+        }
+        // A command's minimum ISR stays, even if it equals the automatic one.
+        if is_broker && changes.contains_key(MIN_ISR) && current.contains_key(automatic::MIN_ISR_MARK) {
+            records.push(config_record(resource, automatic::MIN_ISR_MARK, None));
         }
         if is_broker {
             self.validate(image, resource, &current, &wanted)?;
@@ -279,6 +293,16 @@ fn kafka_spelling(resource: &ConfigResource, key: &str, value: &str) -> Option<S
 pub(crate) fn config_record(resource: &ConfigResource, key: &str, value: Option<String>) -> ConfigRecord {
     let (resource_type, resource_name) = (resource.kind.0, resource.name.clone());
     ConfigRecord { resource_type, resource_name, name: key.to_owned(), value, ..Default::default() }
+}
+
+/// Returns the stored value of a default of all brokers.
+pub(crate) fn cluster_default<'a>(image: &'a Image, key: &str) -> Option<&'a str> {
+    image.config(&ConfigResource::new(ResourceType::BROKER, ""))?.get(key).map(String::as_str)
+}
+
+/// Returns the record that sets or deletes a default of all brokers.
+pub(crate) fn cluster_default_record(key: &str, value: Option<&str>) -> ConfigRecord {
+    config_record(&ConfigResource::new(ResourceType::BROKER, ""), key, value.map(str::to_owned))
 }
 
 fn apply_operation(

@@ -23,6 +23,8 @@ mod bootstrap;
 mod brokers;
 mod client_quotas;
 mod configs;
+mod default_min_isr;
+mod default_replicas;
 mod delegation_tokens;
 mod directories;
 mod draft;
@@ -65,6 +67,8 @@ use model::{ClusterId, NodeId};
 pub use audit::{AuditedChange, audited_name};
 pub use bootstrap::default_features;
 pub use configs::{altered_configs, check_logins_unchanged};
+pub use default_min_isr::first_min_isr_records;
+pub use default_replicas::await_brokers_record;
 pub use delegation_tokens::{ChangeDelegationToken, CreateDelegationToken};
 pub use event::*;
 pub use features::invalid_feature_update;
@@ -226,6 +230,7 @@ impl Machine for Controller {
     fn decide(&mut self, image: &Image, at: EventContext, Request { to, event }: Request) -> Outcome<Self> {
         self.reports.memories.note_first_metadata(image);
         let Decision { mut records, reply: body, atomic } = self.decide_event(image, at, event);
+        self.adjust_min_isrs(image, &mut records);
         self.pin_protected_topics(image, &mut records);
         self.reports.memories.note_decision(image, self.effective_config.election_defaults(image), &records);
         Outcome { records, effects: vec![Effect::Reply { to, body }], atomic, scope: Scope::All }

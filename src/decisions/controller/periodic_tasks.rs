@@ -6,6 +6,7 @@ use metadata::Image;
 use model::{NodeId, Timestamp};
 
 use crate::configs::respelled_configs;
+use crate::default_replicas::end_of_wait;
 use crate::delegation_tokens::expired_tokens;
 use crate::draft::Draft;
 use crate::sessions::Elapsed;
@@ -33,6 +34,7 @@ impl Controller {
             self.fence_expired(&mut draft, broker);
         }
         self.respell_configs(&mut draft);
+        draft.next_step().1.extend(end_of_wait(image, at.wall, now));
         let delays_ms = [
             self.sessions.check_interval_ms(),
             self.balance_leaders_if_due(&mut draft, now) - now,

@@ -9,6 +9,7 @@ use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 
 use crate::ApiError;
+use crate::default_replicas::Factor;
 
 /// A seeded random number generator. The same seed always yields the same placement.
 pub(crate) struct Random(SplitMix64);
@@ -30,21 +31,28 @@ impl Random {
     }
 }
 
-/// Places `partitions` partitions with `replicas` replicas each. The first replica of each is its preferred leader.
+/// Places `partitions` partitions. The first replica of each is its preferred leader.
 ///
 /// The brokers in `low_on_space` normally get no replicas. They are used if too few other brokers are unfenced, or if
 /// the replicas would span fewer racks without them.
+///
+/// Brokers in controlled shutdown get replicas only if an automatic factor cannot be reached without them.
 pub(crate) fn place(
     image: &Image,
     low_on_space: &BTreeSet<NodeId>,
     partitions: usize,
-    replicas: i16,
+    factor: Factor,
     random: &mut Random,
 ) -> Result<Vec<Vec<NodeId>>, ApiError> {
-    let mut racks = RackList::new(image, &BTreeSet::new(), random);
+    let replicas = factor.replicas();
+    let mut racks = RackList::new(image, &is_usable, random);
+    if matches!(factor, Factor::Automatic(_)) && racks.total < replicas as usize {
+        racks = RackList::new(image, &has_uncordoned_dir, random);
+    }
     racks.check(replicas)?;
     if !low_on_space.is_empty() {
-        let roomy = RackList::new(image, low_on_space, random);
+        let has_room = |broker: &RegisterBrokerRecord| is_usable(broker) && !low_on_space.contains(&broker.broker_id);
+        let roomy = RackList::new(image, &has_room, random);
         let wanted = replicas as usize;
         if roomy.unfenced >= wanted && roomy.racks.len() >= wanted.min(racks.racks.len()) {
             racks = roomy;
@@ -120,19 +128,21 @@ struct RackList {
 }
 
 impl RackList {
-    fn new(image: &Image, without: &BTreeSet<NodeId>, random: &mut Random) -> Self {
+    fn new(image: &Image, may_host: &dyn Fn(&RegisterBrokerRecord) -> bool, random: &mut Random) -> Self {
         let mut racks: Vec<Rack> = Vec::new();
         let (mut total, mut unfenced) = (0, 0);
-        for (id, broker) in image.brokers.iter().filter(|(id, it)| is_usable(it) && !without.contains(id)) {
+        for (id, broker) in image.brokers.iter().filter(|(_, broker)| may_host(broker)) {
             let at = racks.iter().position(|rack| rack.name == broker.rack).unwrap_or_else(|| {
                 racks.push(Rack { name: broker.rack.clone(), ..Rack::default() });
                 racks.len() - 1
             });
             let Some(rack) = racks.get_mut(at) else { continue };
-            let list = if broker.fenced { &mut rack.fenced } else { &mut rack.unfenced };
+            // A broker that is stopping cannot lead, so it is treated as if it were fenced already.
+            let is_active = image.is_active(*id);
+            let list = if is_active { &mut rack.unfenced } else { &mut rack.fenced };
             list.brokers.push(*id);
             total += 1;
-            unfenced += usize::from(!broker.fenced);
+            unfenced += usize::from(is_active);
         }
         racks.sort_by(|a, b| a.name.cmp(&b.name));
         for rack in &mut racks {

@@ -18,8 +18,8 @@ use crate::reassignment::replication_factor;
 use crate::topics::policy;
 use crate::{ApiError, Controller};
 
-pub(crate) use defaults::NodesByDefaults;
 pub use defaults::{FILE_DEFAULTS_TAG, file_defaults, file_defaults_feature};
+pub(crate) use defaults::{NodesByDefaults, knows_all_broker_files};
 
 const MAX_RULES: usize = 100;
 

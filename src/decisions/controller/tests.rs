@@ -5,6 +5,7 @@ mod acls;
 mod bootstrap;
 mod brokers;
 mod client_quotas;
+mod default_copies;
 mod delegation_tokens;
 mod elections;
 mod eligible_leader_replicas;

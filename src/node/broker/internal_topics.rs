@@ -4,6 +4,7 @@ pub mod controller;
 mod warnings;
 
 use config::NodeConfig;
+use config::automatic::MIN_ISR;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use model::InternalTopic;
 use requests::text::text;
@@ -94,7 +95,24 @@ fn share_state_replication(config: &NodeConfig) -> (i16, i16) {
 
 /// Returns the topic's entry for CreateTopics.
 pub fn creatable(config: &NodeConfig, topic: InternalTopic) -> CreatableTopic {
-    entry(topic, definition(config, topic))
+    let (partitions, replication_factor, mut configs) = definition(config, topic);
+    if replication_factor == 2 && config.has_automatic_min_isr() && !sets_min_isr(config, topic) {
+        // Leave the minimum to the controller, which keeps it at 1 for as long as the topic has two replicas.
+        configs.retain(|(key, _)| *key != MIN_ISR);
+    }
+    entry(topic, (partitions, replication_factor, configs))
+}
+
+/// Returns true if this broker's file sets the minimum ISR of an internal topic.
+fn sets_min_isr(config: &NodeConfig, topic: InternalTopic) -> bool {
+    // The key of `__remote_log_metadata` begins with a configurable prefix.
+    let ending = match topic {
+        InternalTopic::Transactions => "transaction.state.log.min.isr",
+        InternalTopic::ShareState => "share.coordinator.state.topic.min.isr",
+        InternalTopic::RemoteLogMetadata => "remote.log.metadata.topic.min.isr",
+        InternalTopic::Offsets | InternalTopic::Schemas => return false,
+    };
+    config.settings().keys().any(|key| key.ends_with(ending))
 }
 
 fn entry(topic: InternalTopic, (partitions, replication_factor, configs): Definition) -> CreatableTopic {

@@ -176,7 +176,9 @@ impl Running {
                     let server = ControllerService::serve(local_node.clone(), bound_controller.listen()?);
                     let liveness_monitor = BrokerLivenessMonitor::start(&local_node, quorum.clone(), &tasks);
                     let silence_monitor = SilenceMonitor::start(local_node.clone(), quorum.clone(), &tasks);
-                    let registration = ControllerRegistration::start(controllers(), config.node_id, endpoints);
+                    let defaults = controller::rules::file_defaults(&config);
+                    let registration =
+                        ControllerRegistration::start(controllers(), config.node_id, endpoints, &defaults);
                     let config_publisher = (!config.is_broker).then(|| {
                         let publishing = dynamic_config::publish(shared_config.clone(), limits.clone(), quorum.watch());
                         Worker::essential(&tasks, "config publisher", |_| publishing)

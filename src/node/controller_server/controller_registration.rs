@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use controller::rules;
 use host::task::JoinHandle;
 use host::troubles::Trouble;
 use kafka_protocol::messages::ControllerRegistrationRequest;
@@ -21,10 +22,15 @@ pub struct ControllerRegistration {
 }
 
 impl ControllerRegistration {
-    /// Starts the task.
-    pub fn start(controllers: Controllers, node_id: NodeId, endpoints: Vec<ControllerEndpoint>) -> Self {
+    /// Starts the task. `defaults` is the text of [`rules::file_defaults`].
+    pub fn start(
+        controllers: Controllers,
+        node_id: NodeId,
+        endpoints: Vec<ControllerEndpoint>,
+        defaults: &str,
+    ) -> Self {
         let incarnation: Uuid = host::random::uuid();
-        let request = request(node_id, incarnation, endpoints);
+        let request = request(node_id, incarnation, endpoints, defaults);
         let controllers = Arc::new(controllers);
         let register = move || stay_registered(controllers.clone(), node_id, incarnation, request.clone());
         Self { task: host::task::spawn(host::task::restart_on_panic("registration of the controller", register)) }
@@ -102,7 +108,12 @@ fn may_register(image: &Image) -> bool {
     image.metadata_version().is_none_or(MetadataVersion::has_controller_registration)
 }
 
-fn request(node_id: NodeId, incarnation: Uuid, endpoints: Vec<ControllerEndpoint>) -> ControllerRegistrationRequest {
+fn request(
+    node_id: NodeId,
+    incarnation: Uuid,
+    endpoints: Vec<ControllerEndpoint>,
+    defaults: &str,
+) -> ControllerRegistrationRequest {
     let listeners = endpoints.into_iter().map(|endpoint| {
         Listener::default()
             .with_name(text(endpoint.name))
@@ -116,6 +127,8 @@ fn request(node_id: NodeId, incarnation: Uuid, endpoints: Vec<ControllerEndpoint
             .with_min_supported_version(feature.min)
             .with_max_supported_version(feature.max)
     });
+    let defaults = rules::file_defaults_feature(defaults.as_bytes());
+    let features = features.chain(defaults.map(|feature| Feature::default().with_name(text(feature.name))));
     ControllerRegistrationRequest::default()
         .with_controller_id(node_id.0)
         .with_incarnation_id(incarnation.0)

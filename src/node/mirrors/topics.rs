@@ -2,7 +2,7 @@
 
 use client::ClientError;
 use client::cluster::Cluster;
-use config::{Resource, Settings};
+use config::{Resource, Settings, automatic};
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use metadata::{ConfigResource, Image};
 use mirroring::{
@@ -142,7 +142,12 @@ impl Mirror {
     pub(crate) fn ask_rules(&self, survey: &mut Survey) {
         let published = self.all.metadata.published();
         let node = self.all.metadata.config();
+        // If nobody names a replication factor, the controller raises that of a copy to the automatic default.
+        let is_named = self.definition.settings.replication_factor.is_some()
+            || node.settings().contains_key(automatic::DEFAULT_REPLICATION_FACTOR);
+        let least = if is_named { 1 } else { published.image.brokers.size().min(automatic::REPLICAS) as i16 };
         for copy in &survey.changes {
+            let copy = &TopicCopy { replication_factor: copy.replication_factor.max(least), ..copy.clone() };
             if published.image.topic(&copy.name).is_none()
                 && let Some(problem) = forbidding_rule(&published.image, &node, copy)
                 && let Some(planned) = survey.topics.iter_mut().find(|it| it.name == copy.name)

@@ -24,9 +24,12 @@ pub struct QuorumConfig {
     pub has_company: bool,
     /// `controller.quorum.auto.join.enable`.
     pub auto_join: bool,
-    /// `min.insync.replicas` of this node. If a new cluster is bootstrapped with the Eligible Leader Replicas feature
-    /// (KIP-966), this value becomes the cluster-wide default.
-    pub min_insync_replicas: i32,
+    /// `min.insync.replicas`, if this node's file sets it. If this node founds a cluster, the value becomes the
+    /// cluster-wide default.
+    pub min_insync_replicas: Option<i32>,
+    /// True if this node's file sets `default.replication.factor`. If this node founds a cluster, the cluster then need
+    /// not wait for its brokers to choose a factor.
+    pub has_default_replication_factor: bool,
     /// Configuration of the metadata log.
     pub log: MetadataLogConfig,
     /// Timeouts of elections.

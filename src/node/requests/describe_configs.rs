@@ -54,10 +54,11 @@ pub async fn describe(
                 Ok(configs) => {
                     let keys = resource.configuration_keys.iter().flatten();
                     let keys: BTreeSet<&str> = keys.map(|key| key.as_str()).collect_set();
-                    // `ottla apply` stores its own state in configs with this prefix. List those only if they are
-                    // requested by name. They are long and unreadable, and other tools that saw them would delete them
-                    // as unwanted configs.
-                    let is_listed = |name: &str| keys.is_empty() && !name.starts_with(config::APPLIED_PREFIX);
+                    // `ottla apply` and the controller store their own state in configs with these prefixes. List those
+                    // only if they are requested by name. They mean nothing to a reader, and other tools that saw them
+                    // would delete them as unwanted configs.
+                    let prefixes = [config::APPLIED_PREFIX, config::automatic::PREFIX];
+                    let is_listed = |name: &str| keys.is_empty() && !prefixes.iter().any(|it| name.starts_with(it));
                     let is_requested =
                         |config: &DescribedConfig| is_listed(&config.name) || keys.contains(&*config.name);
                     let configs = configs.into_iter().filter(is_requested);

@@ -58,7 +58,7 @@ keys! {
     "auto.create.topics.enable" Boolean "true" any(), High ReadOnly,
         "Creates missing topics when a client requests their metadata and permits the creation.";
     "min.insync.replicas" Int "1" at_least(1), High ClusterWide,
-        "Minimum number of in-sync replicas, including the leader, to produce with acks=all. Topics can override it.";
+        "Minimum number of in-sync replicas, including the leader, to produce with acks=all. Topics can override it. If nobody sets it, it becomes 2 when the third broker of a new cluster registers, and topics with two replicas get 1.";
     "log.message.timestamp.type" String "CreateTime" Validator::OneOf(&["CreateTime", "LogAppendTime"]), Medium ClusterWide,
         "Timestamp of records: that of the producer (CreateTime) or of the broker (LogAppendTime). Topics override it with message.timestamp.type.";
     "log.message.timestamp.before.max.ms" Long "9223372036854775807" at_least(0), Medium ClusterWide,

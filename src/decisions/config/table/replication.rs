@@ -8,7 +8,7 @@ keys! {
     "controller.socket.timeout.ms" Int "30000" any(), Medium ReadOnly,
         "Timeout of requests to controllers.";
     "default.replication.factor" Int "1" any(), Medium ReadOnly,
-        "Default replication factor of new topics.";
+        "Default replication factor of new topics. If no node sets it, a topic gets a replica on each uncordoned broker, up to three.";
     "replica.lag.time.max.ms" Long "30000" any(), High ReadOnly,
         "Time after which a follower that has not caught up with the leader is removed from the ISR.";
     "replica.socket.timeout.ms" Int "30000" any(), High ReadOnly,

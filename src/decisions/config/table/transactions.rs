@@ -6,7 +6,7 @@ use crate::validator::{any, at_least};
 keys! {
     pub(crate) ROWS;
     "transaction.state.log.min.isr" Int "2" at_least(1), High ReadOnly,
-        "min.insync.replicas of the transactions topic.";
+        "min.insync.replicas of the transactions topic. Unless this key or the cluster's min.insync.replicas is set, it is 1 for two replicas.";
     "transaction.state.log.load.buffer.size" Int "5242880" at_least(1), High ReadOnly,
         "Bytes that are read at once while a partition of the transactions topic is loaded.";
     "transaction.state.log.replication.factor" Short "3" at_least(1), High ReadOnly,

@@ -7,6 +7,7 @@ use sorting::Collect as _;
 
 use super::tag_record;
 use crate::configs::ConfigOperation;
+use crate::default_min_isr::is_automatic_topic_config;
 use crate::draft::Draft;
 use crate::placement::Random;
 use crate::topics::{MAX_RECORDS, new_partitions, policy};
@@ -23,7 +24,8 @@ impl Controller {
         topics: impl Iterator<Item = (&'a TopicCopy, TopicId)>,
         failures: &mut Changed,
     ) -> Result<Vec<Record>, Refusal> {
-        let (takes_new, mut draft) = (Definition::of(image, mirror)?.state == State::Mirroring, Draft::new(image));
+        let definition = Definition::of(image, mirror)?;
+        let (takes_new, mut draft) = (definition.state == State::Mirroring, Draft::new(image));
         for (topic, id) in topics {
             let (image, records) = draft.next_step();
             if records.len() > MAX_RECORDS / 2 {
@@ -43,10 +45,14 @@ impl Controller {
                         records
                     })
                 }
-                None if takes_new => self.create_copy(image, topic, id, seed).map(|mut records| {
-                    records.push(tag_record(&topic.name, Some(new_tag(mirror, State::Mirroring, topic))));
-                    records
-                }),
+                None if takes_new => {
+                    let replication_factor = self.factor_of_copy(image, &definition, topic);
+                    let topic = &TopicCopy { replication_factor, ..topic.clone() };
+                    self.create_copy(image, topic, id, seed).map(|mut records| {
+                        records.push(tag_record(&topic.name, Some(new_tag(mirror, State::Mirroring, topic))));
+                        records
+                    })
+                }
                 _ => Err(policy("it is not being mirrored")),
             };
             match result {
@@ -57,6 +63,13 @@ impl Controller {
         Ok(draft.into_records())
     }
 
+    /// Returns the replication factor to create a copy with, or -1 for the cluster's default. A copy gets fewer replicas
+    /// than that default only if the mirror names a factor.
+    fn factor_of_copy(&self, image: &Image, mirror: &Definition, topic: &TopicCopy) -> i16 {
+        let exceeds_default = self.default_factor(image).is_ok_and(|it| topic.replication_factor > it.replicas());
+        if mirror.settings.replication_factor.is_some() || exceeds_default { topic.replication_factor } else { -1 }
+    }
+
     /// Replaces a mirrored topic with an empty topic that has the same configs and the same number of replicas. The
     /// topic gets a new id, which makes every replica drop its log, including a replica that is down now.
     fn refill(&mut self, image: &Image, topic: &TopicCopy, id: TopicId, tag: Tag<'_>) -> Result<Vec<Record>, ApiError> {
@@ -65,7 +78,7 @@ impl Controller {
         };
         let mut new = topic.clone();
         for (key, value) in image.config(&ConfigResource::topic(&topic.name)).into_iter().flatten() {
-            if !is_state_key(key) {
+            if !is_state_key(key) && !is_automatic_topic_config(key, value) {
                 new.configs.entry(key.clone()).or_insert_with(|| Some(value.clone()));
             }
         }

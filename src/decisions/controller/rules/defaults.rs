@@ -1,17 +1,20 @@
 //! The defaults that topics inherit on each broker.
 //!
 //! Some defaults are in a broker's own configuration file, which the controller cannot see. So a broker sends those
-//! defaults when it registers, and the controller stores them in the registration.
+//! defaults when it registers, and the controller stores them in the registration. Controllers register
+//! their defaults in the same way.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use config::automatic::DEFAULT_REPLICATION_FACTOR;
 use config::{ConfigError, NodeConfig, Settings, preset};
 use metadata::records::{BrokerFeature, RegisterBrokerRecord};
 use metadata::{ConfigResource, Image, ResourceType};
 use model::own_tags;
 use sorting::Collect as _;
 
+use crate::Controller;
 use crate::effective_config::to_settings;
 
 /// The tag of the field in a BrokerRegistration request that has the text of [`file_defaults`].
@@ -23,7 +26,8 @@ const MAX_CACHED: usize = 32;
 
 /// Returns the defaults for topics in a node's file, as text.
 pub fn file_defaults(node: &NodeConfig) -> String {
-    let defaults = only_topic_defaults(Settings::clone(&node.layers().file));
+    let mut defaults = Settings::clone(&node.layers().file);
+    defaults.retain(|name, _| is_topic_default(name) || name == DEFAULT_REPLICATION_FACTOR);
     Vec::from_iter(defaults.iter().map(|(key, value)| format!("{key}={value}"))).join(";")
 }
 
@@ -31,6 +35,34 @@ pub fn file_defaults(node: &NodeConfig) -> String {
 pub fn file_defaults_feature(field: &[u8]) -> Option<BrokerFeature> {
     let text = str::from_utf8(field).ok().filter(|text| text.len() <= MAX_TEXT_BYTES)?;
     Some(BrokerFeature { name: format!("{FEATURE_PREFIX}{text}"), ..BrokerFeature::default() })
+}
+
+/// Returns false if some broker has not sent the defaults of its file, as those that run Apache Kafka do not.
+pub(crate) fn knows_all_broker_files(image: &Image) -> bool {
+    image.brokers.values().all(|broker| registered(broker).is_some())
+}
+
+impl Controller {
+    /// Returns the number that the nodes' files set for one of the [`file_defaults`]. This controller's file comes
+    /// first, as in Apache Kafka, then those of the other controllers, and then those of the brokers. If the files of
+    /// one of these groups disagree, the highest number wins.
+    pub(crate) fn number_in_files(&self, image: &Image, key: &str) -> Option<i32> {
+        let parse = |value: &str| value.trim().parse::<i32>().ok();
+        if let Some(value) = self.config.node.layers().file.get(key) {
+            return parse(value);
+        }
+        let in_feature = |feature: &str| {
+            let (_, value) = entries(feature)?.find(|(name, _)| *name == key)?;
+            parse(value)
+        };
+        // This controller's registration may still be that of an earlier process, with another file.
+        let others = image.controllers.values().filter(|it| it.controller_id != self.config.node_id);
+        let of_controllers = others.flat_map(|it| &it.features).filter_map(|it| in_feature(&it.name)).max();
+        if of_controllers.is_some() {
+            return of_controllers;
+        }
+        image.brokers.values().flat_map(|it| &it.features).filter_map(|it| in_feature(&it.name)).max()
+    }
 }
 
 /// The three layers of defaults on one broker, from the lowest precedence to the highest.
@@ -103,9 +135,14 @@ impl NodesByDefaults {
 }
 
 fn registered(broker: &RegisterBrokerRecord) -> Option<Settings> {
-    let text = broker.features.iter().find_map(|feature| feature.name.strip_prefix(FEATURE_PREFIX))?;
-    let entries = text.split(';').filter_map(|entry| entry.split_once('='));
+    let entries = broker.features.iter().find_map(|feature| entries(&feature.name))?;
     Some(only_topic_defaults(entries.map(|(key, value)| (key.to_owned(), value.to_owned())).collect_map()))
+}
+
+/// Returns the keys and values in the name of a feature, or `None` if the feature does not store defaults.
+fn entries(feature: &str) -> Option<impl Iterator<Item = (&str, &str)>> {
+    let text = feature.strip_prefix(FEATURE_PREFIX)?;
+    Some(text.split(';').filter_map(|entry| entry.split_once('=')))
 }
 
 fn dynamic(image: &Image, broker: &str) -> Settings {

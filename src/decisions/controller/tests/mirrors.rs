@@ -18,7 +18,7 @@ fn mirror() -> String {
     "m".to_owned()
 }
 
-fn define_and_copy(script: &mut Script) {
+fn define_and_copy(script: &mut Script, replication_factor: i16) {
     let (source, topics, groups, source_cluster_id, client, sealed, source_id, configs) = Default::default();
     let settings = Settings {
         source,
@@ -39,7 +39,6 @@ fn define_and_copy(script: &mut Script) {
         copies_acls_without_topic: false,
     });
     change(script, Change::Define { mirror: mirror(), definition, replaces: false });
-    let replication_factor = script.shard.latest().brokers.size() as i16;
     let topics = vec![TopicCopy {
         name: "t".into(),
         source_id,
@@ -58,6 +57,11 @@ fn mirrored() -> Script {
 }
 
 fn mirrored_on(brokers: i32) -> Script {
+    mirrored_with(brokers, brokers as i16)
+}
+
+/// Returns a cluster with a copy of `t`, which has `at_source` replicas at the source.
+fn mirrored_with(brokers: i32, at_source: i16) -> Script {
     let mut script = cluster(0);
     for broker in 1..=brokers {
         let mut request = registration(broker);
@@ -65,8 +69,15 @@ fn mirrored_on(brokers: i32) -> Script {
         send(&mut script, "", Event::RegisterBroker(request));
         send_heartbeat(&mut script, broker);
     }
-    define_and_copy(&mut script);
+    define_and_copy(&mut script, at_source);
     script
+}
+
+#[test]
+fn a_copy_gets_at_least_the_default_number_of_replicas() {
+    for (at_source, expected) in [(1, 3), (4, 4)] {
+        assert_eq!(partition(mirrored_with(4, at_source).shard.latest(), "t", 0).replicas.len(), expected);
+    }
 }
 
 fn state(script: &Script) -> Option<State> {
@@ -76,7 +87,7 @@ fn state(script: &Script) -> Option<State> {
 #[test]
 fn a_mirror_and_a_broker_without_mirrors_exclude_each_other() {
     let (old, new) = (&mut cluster(1), &mut mirrored());
-    define_and_copy(old);
+    define_and_copy(old, 1);
     register(new, 2);
     assert_eq!((state(old), state(new), new.shard.latest().brokers.size()), (None, Some(State::Mirroring), 1));
 }

@@ -9,6 +9,7 @@ use sorting::Collect as _;
 
 use super::{MAX_PARTITIONS, MAX_RECORDS, assignment, duplicate, policy};
 use crate::configs::ConfigOperation;
+use crate::default_replicas::Factor;
 use crate::partition_cap::PartitionRoom;
 use crate::placement::{Random, place};
 use crate::rules::Size;
@@ -69,7 +70,7 @@ impl Controller {
         room: &mut PartitionRoom,
     ) -> Result<(CreatedTopic, Vec<Record>), ApiError> {
         check_name(image, &topic.name)?;
-        let configs = self.new_configs(image, topic)?;
+        let mut configs = self.new_configs(image, topic)?;
         let partitions = match topic.assignments.is_empty() {
             true => self.placed(image, topic, random)?,
             false => assigned(image, topic)?,
@@ -79,14 +80,16 @@ impl Controller {
         }
         let replicas = partitions.first().map_or(0, |it| it.replicas.len());
         let size = Size { partitions: partitions.len(), replicas };
-        self.check_size(image, &topic.name, &overrides(topic), None, size)?;
+        let mut overrides = overrides(topic);
+        self.check_size(image, &topic.name, &overrides, None, size)?;
+        configs.extend(self.add_min_isr_of_new_topic(image, &topic.name, &mut overrides, size));
         self.partition_quota.take(image, partitions.len())?;
         room.take(&topic.name, partitions.len())?;
         let created = CreatedTopic {
             id: topic.id,
             partitions: partitions.len() as i32,
             replication_factor: replicas as i16,
-            configs: topic.describable.then(|| self.effective_configs(image, topic)),
+            configs: topic.describable.then(|| self.effective_configs(image, &overrides)),
         };
         let name = TopicName::from(topic.name.as_str());
         let mut records = vec![TopicRecord { name, topic_id: topic.id, ..Default::default() }.into()];
@@ -130,27 +133,28 @@ impl Controller {
         let defaults = &self.config.node.topics;
         let count = if topic.partitions == -1 { defaults.num_partitions } else { topic.partitions };
         let factor = match topic.replication_factor {
-            -1 => i16::try_from(defaults.default_replication_factor).unwrap_or(i16::MAX),
-            factor => factor,
+            -1 => self.default_factor(image)?,
+            factor => Factor::Named(factor),
         };
+        let replicas = factor.replicas();
         let low_on_space = self.reports.low_on_space(image);
         let placed = place(image, &low_on_space, count as usize, factor, random).map_err(|error| {
             let why = error.message.unwrap_or_default();
-            ApiError::new(error.code, format!("Unable to replicate the partition {factor} time(s): {why}"))
+            ApiError::new(error.code, format!("Unable to replicate the partition {replicas} time(s): {why}"))
         })?;
         let partition = |(index, replicas): (usize, Vec<NodeId>)| {
             let isr = assignment::active_replicas(image, &replicas);
             if isr.is_empty() {
-                return Err(assignment::none_active(factor));
+                return Err(assignment::none_active(factor.replicas()));
             }
             Ok(assignment::partition(image, topic.id, index, replicas, isr))
         };
         placed.into_iter().enumerate().map(partition).collect()
     }
 
-    fn effective_configs(&mut self, image: &Image, topic: &NewTopic) -> Vec<CreatedConfig> {
+    fn effective_configs(&mut self, image: &Image, overrides: &config::Settings) -> Vec<CreatedConfig> {
         let node = self.effective_config.node_config(image);
-        let described = config::describe_new_topic(&node, &overrides(topic)).into_iter();
+        let described = config::describe_new_topic(&node, overrides).into_iter();
         let created = described.map(|it| CreatedConfig {
             name: it.name,
             value: it.value,

@@ -7,6 +7,7 @@ use metadata::{Image, Record};
 use model::{ErrorCode, InternalTopic, NodeId};
 
 use super::{MAX_RECORDS, assignment, create::repeated, duplicate, policy};
+use crate::default_replicas::Factor;
 use crate::partition_quota::PartitionQuota;
 use crate::placement::{Random, place};
 use crate::rules::Size;
@@ -99,7 +100,9 @@ pub(crate) fn new_partitions(
             }
             given.clone()
         }
-        None => place(image, low_on_space, additional, i16::try_from(factor).unwrap_or(i16::MAX), random)?,
+        None => {
+            place(image, low_on_space, additional, Factor::Named(i16::try_from(factor).unwrap_or(i16::MAX)), random)?
+        }
     };
     let partition = |(index, replicas): (usize, Vec<_>)| {
         let isr = assignment::active_replicas(image, &replicas);

@@ -58,6 +58,10 @@ pub async fn auto_create(node: &Node, names: &[TopicName], client: Option<&Conte
         let name = TopicName::from(topic.name.as_str());
         match ErrorCode::from_code(topic.error_code).unwrap_or(ErrorCode::UnknownServerError) {
             ErrorCode::None | ErrorCode::TopicAlreadyExists => drop(errors.remove(&name)),
+            // The wait for a new cluster's brokers can take a minute, and librdkafka gives up on an unknown topic sooner.
+            ErrorCode::ThrottlingQuotaExceeded if node.config().awaits_first_brokers() => {
+                errors.insert(name, ErrorCode::LeaderNotAvailable);
+            }
             // Clients do not expect these errors in a Metadata response, so report the topic as unknown.
             // The controller returns INVALID_REQUEST for the reserved name `__cluster_metadata`.
             ErrorCode::InvalidRequest | ErrorCode::NotController | ErrorCode::ThrottlingQuotaExceeded => {

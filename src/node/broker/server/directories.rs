@@ -189,6 +189,7 @@ pub async fn quorum(
     controller: impl FnMut() -> Controller + Send + 'static,
 ) -> anyhow::Result<Quorum> {
     let dir = absolute(&config.metadata_log_dir)?;
+    let is_set = |key: &str| config.layers().file.contains_key(key);
     let settings = QuorumConfig {
         node_id: config.node_id,
         endpoints: endpoints
@@ -199,7 +200,8 @@ pub async fn quorum(
         bootstrap_servers: addresses.bootstrap().to_vec(),
         has_company: company::has_company(config).await,
         auto_join: config.quorum.auto_join_enable,
-        min_insync_replicas: config.topics.min_insync_replicas,
+        min_insync_replicas: is_set(config::automatic::MIN_ISR).then_some(config.topics.min_insync_replicas),
+        has_default_replication_factor: is_set(config::automatic::DEFAULT_REPLICATION_FACTOR),
         log: log_config(config),
         election: ElectionConfig {
             fetch_timeout_ms: milliseconds(config.quorum.fetch_timeout_ms),

@@ -83,6 +83,13 @@ impl Lab {
         Self { world, nodes: Vec::new(), client }
     }
 
+    /// Adds a formatted node with the next id. [`Lab::restart`] starts it.
+    pub fn add_stopped(&mut self, config: NodeConfig) {
+        let node = self.world.add_machine(&format!("node{}", config.node_id));
+        node.inspect(|| broker::format(&config, CLUSTER_ID, Default::default())).unwrap();
+        self.nodes.push((node, config));
+    }
+
     pub fn node(&self, id: i32) -> &Machine {
         &self.nodes[id as usize - 1].0
     }

@@ -15,6 +15,7 @@ mod deposed;
 mod dropped;
 mod elections;
 mod every_version;
+mod first_brokers;
 mod former_leaders;
 mod full_disks;
 mod grey_failures;

@@ -241,7 +241,7 @@ async fn a_controller_registers_even_if_its_metadata_image_is_empty() {
     let (_images, empty) = watch::channel(AppliedImage { image: Arc::default(), ..images.borrow().clone() });
     let id = voter.quorum.node();
     let channel = Controllers::new(id, node_of(&voter), (empty, status), TEST_TIMEOUT);
-    let registration = crate::ControllerRegistration::start(channel, id, Vec::new());
+    let registration = crate::ControllerRegistration::start(channel, id, Vec::new(), "");
     let registered = images.wait_for(|applied| applied.image.controllers.contains_key(&id));
     assert!(timeout(TEST_TIMEOUT, registered).await.is_ok());
     registration.stop().await;

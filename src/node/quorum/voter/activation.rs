@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use metadata::records::{AbortTransactionRecord, BeginTransactionRecord, ConfigRecord, EndTransactionRecord};
+use metadata::records::{AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord};
 use metadata::{Image, Record};
 use model::{LeaderEpoch, NodeId, Offset, Timestamp};
 
@@ -32,6 +32,7 @@ pub(crate) fn first_batches(
 ) -> Result<Proposal, StartError> {
     let leader = config.node_id;
     let ids = VoterSet::of(state_machine.mark().members.membership()).ids();
+    let first = activation(config, state_machine.image(), ids.len(), now)?;
     let mut control = vec![Control::LeaderChange { leader, voters: ids, granting }];
     let (kraft_state, voters_offset) = state_machine.kraft_state();
     // In a dynamic quorum, write the voter set if the log lacks it, or if this voter's directory id or endpoints
@@ -45,7 +46,6 @@ pub(crate) fn first_batches(
     }
     let base = state_machine.mark().position.end;
     let mut bytes = batches::control_batch(base, epoch, now, &control)?.to_vec();
-    let first = activation(config, state_machine.image())?;
     let version = state_machine.image().metadata_version().unwrap_or_else(|| features::metadata_version(&first));
     let encode = |record: &Record| record.encode(version).map_err(|e| StartError::Encode(e.to_string()));
     let encoded: Vec<Bytes> = first.iter().map(encode).collect::<Result<_, _>>()?;
@@ -57,7 +57,7 @@ pub(crate) fn first_batches(
 
 /// Returns the activation records: an abort if the previous leader left a transaction open, then the bootstrap records
 /// if the cluster is new.
-fn activation(config: &QuorumConfig, image: &Image) -> Result<Vec<Record>, StartError> {
+fn activation(config: &QuorumConfig, image: &Image, voters: usize, now: Timestamp) -> Result<Vec<Record>, StartError> {
     let mut records: Vec<Record> = Vec::new();
     if image.in_transaction() {
         let reason = Some("Controller failover".to_owned());
@@ -67,8 +67,11 @@ fn activation(config: &QuorumConfig, image: &Image) -> Result<Vec<Record>, Start
         return Ok(records);
     }
     let mut bootstrap_records = bootstrap(&config.dir)?;
-    if features::level_of(&bootstrap_records, "eligible.leader.replicas.version").is_some_and(|level| level > 0) {
-        bootstrap_records.push(min_insync_replicas(config.min_insync_replicas));
+    let elr_level = features::level_of(&bootstrap_records, "eligible.leader.replicas.version");
+    let has_elr = elr_level.is_some_and(|level| level > 0);
+    bootstrap_records.extend(controller::first_min_isr_records(has_elr, config.min_insync_replicas));
+    if !config.has_default_replication_factor {
+        bootstrap_records.extend(controller::await_brokers_record(voters, now));
     }
     if features::metadata_version(&bootstrap_records).has_transactions() {
         let name = Some("Bootstrap records".to_owned());
@@ -103,18 +106,4 @@ pub(crate) fn bootstrap(dir: &Path) -> Result<Vec<Record>, StartError> {
         }
     }
     Ok(features::bootstrap(&[]).unwrap_or_default())
-}
-
-/// Returns the record that sets the cluster-wide default of `min.insync.replicas`. The eligible leader replicas feature
-/// (KIP-966) requires this default.
-fn min_insync_replicas(value: i32) -> Record {
-    const BROKER: i8 = 4;
-    ConfigRecord {
-        resource_type: BROKER,
-        resource_name: String::new(),
-        name: "min.insync.replicas".to_owned(),
-        value: Some(value.to_string()),
-        ..Default::default()
-    }
-    .into()
 }

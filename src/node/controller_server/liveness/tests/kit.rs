@@ -63,7 +63,8 @@ impl TestController {
             bootstrap_servers: Vec::new(),
             has_company: false,
             auto_join: false,
-            min_insync_replicas: 1,
+            min_insync_replicas: Some(1),
+            has_default_replication_factor: true,
             log: MetadataLogConfig::default(),
             election: ElectionConfig::default(),
         };

@@ -1,6 +1,7 @@
 //! CreateTopics v2 to v7 (KIP-4, KIP-464, KIP-525).
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use controller::{ApiError, CreateTopics, CreatedTopic, Event, NewTopic, Reply};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
@@ -14,6 +15,9 @@ use wire::{Context, Handle, HandlerResponse};
 
 use super::{METADATA_TOPIC, submit_error};
 use crate::server::ControllerNode;
+
+/// How long a client pauses before it asks again, while a new cluster waits for its brokers.
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 impl Handle<CreateTopicsRequest> for ControllerNode {
     async fn handle(
@@ -39,7 +43,7 @@ impl Handle<CreateTopicsRequest> for ControllerNode {
             validate_only: request.validate_only,
             seed: host::random::below(u64::MAX),
         };
-        let (reply, throttle_time) = self.submit_limited(context, Event::CreateTopics(event)).await;
+        let (reply, mut throttle_time) = self.submit_limited(context, Event::CreateTopics(event)).await;
         let mut topics: Vec<CreatableTopicResult> = match reply {
             Ok(Reply::CreateTopics(Ok(results))) => {
                 results.into_iter().map(|topic| to_response(topic.name, topic.result)).collect()
@@ -52,6 +56,14 @@ impl Handle<CreateTopicsRequest> for ControllerNode {
                 names.into_iter().map(|name| to_response(name.to_string(), Err(error.clone()))).collect()
             }
         };
+        // A new cluster that waits for its brokers answers LEADER_NOT_AVAILABLE. Java's admin client would hand that
+        // error to the application, and Kafka Streams would stop. It retries a throttled request by itself.
+        for topic in &mut topics {
+            if topic.error_code == ErrorCode::LeaderNotAvailable.code() && context.knows_throttling_quota_exceeded() {
+                topic.error_code = ErrorCode::ThrottlingQuotaExceeded.code();
+                throttle_time = throttle_time.max(RETRY_PAUSE);
+            }
+        }
         let error = ApiError::new(ErrorCode::TopicAuthorizationFailed, "Authorization failed.");
         topics.extend(denied.into_iter().map(|name| to_response(name, Err(error.clone()))));
         HandlerResponse::throttled(CreateTopicsResponse::default().with_topics(topics), throttle_time)
