@@ -155,7 +155,7 @@ async fn list(cluster: &mut Cluster, args: &ListArgs) -> Result<Report, ToolErro
 async fn create(cluster: &mut Cluster, args: &CreateArgs) -> Result<Report, ToolError> {
     let topics = args.topics.iter().map(|name| creatable(name, args.partitions, args.replication_factor, &args.config));
     let mut changes = Changes::new(args.dry_run);
-    for (name, result) in create_all(cluster, topics.collect(), args.dry_run).await? {
+    for (name, result) in create_patiently(cluster, topics.collect(), args.dry_run).await? {
         match result {
             Err(error) if args.if_not_exists && error.is(ErrorCode::TopicAlreadyExists) => {
                 changes.skip(name, "already exists");
@@ -164,6 +164,42 @@ async fn create(cluster: &mut Cluster, args: &CreateArgs) -> Result<Report, Tool
         }
     }
     Ok(changes.report("created"))
+}
+
+/// Works like [`create_all`], but asks again for the topics that the cluster puts off, until the timeout. A new cluster
+/// does that while it waits for its brokers.
+async fn create_patiently(
+    cluster: &mut Cluster,
+    mut topics: Vec<CreatableTopic>,
+    is_dry_run: bool,
+) -> Result<Vec<(String, Result<(), ToolError>)>, ToolError> {
+    let retries = cluster.patience.start_retries();
+    let mut results = Vec::new();
+    loop {
+        let mut put_off = Vec::new();
+        for (name, result) in create_all(cluster, topics.clone(), is_dry_run).await? {
+            match &result {
+                Err(error) if error.is(ErrorCode::ThrottlingQuotaExceeded) => put_off.push((name, result)),
+                _ => results.push((name, result)),
+            }
+        }
+        if put_off.is_empty() || !cluster.patience.backs_off(retries).await {
+            results.extend(put_off);
+            return Ok(results);
+        }
+        topics.retain(|topic| put_off.iter().any(|(name, _)| name == topic.name.as_str()));
+    }
+}
+
+/// Returns the replication factor that the new topic `name` would get by default, or `None` if the cluster does not
+/// tell. DescribeConfigs cannot answer this: it reports 1 if `default.replication.factor` is not set.
+pub(crate) async fn default_replicas(cluster: &mut Cluster, name: &str) -> Option<i16> {
+    let request = CreateTopicsRequest::default()
+        .with_topics(vec![creatable(name, 1, -1, &[])])
+        .with_timeout_ms(cluster.timeout_ms())
+        .with_validate_only(true);
+    let response = cluster.call(&request).await.ok()?;
+    Some(response.topics.first()?.replication_factor).filter(|factor| *factor > 0)
 }
 
 /// Describes a new topic. A count of -1 stands for the cluster's default.

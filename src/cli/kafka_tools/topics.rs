@@ -77,8 +77,16 @@ async fn create(cluster: &mut Cluster, topic: &str, args: &Topics) -> Result<Str
         host::task::sleep(RETRY_INTERVAL).await;
     }
     let request = CreateTopicsRequest::default().with_topics(vec![new]).with_timeout_ms(TIMEOUT_MS);
-    let response = cluster.call(&request).await?;
-    let created = response.topics.first().context("the broker returned no result for the topic")?;
+    let retries = cluster.patience.start_retries();
+    let created = loop {
+        let created = cluster.call(&request).await?.topics.pop();
+        let created = created.context("the broker returned no result for the topic")?;
+        // A new cluster puts the creation off while it waits for its brokers.
+        let is_put_off = created.error_code == ErrorCode::ThrottlingQuotaExceeded.code();
+        if !is_put_off || !cluster.patience.backs_off(retries).await {
+            break created;
+        }
+    };
     match created.error_code {
         0 => Ok(format!("Created topic {topic}.\n")),
         code if code == ErrorCode::TopicAlreadyExists.code() && args.if_not_exists => Ok(String::new()),

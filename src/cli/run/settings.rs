@@ -50,10 +50,8 @@ pub(super) fn of_cluster(nodes: u8, voters: &[SocketAddr]) -> Settings {
         ("controller.quorum.voters", voters.join(",")),
         ("controller.listener.names", "CONTROLLER".to_owned()),
         ("listener.security.protocol.map", "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT".to_owned()),
-        ("default.replication.factor", replicas.to_string()),
         ("offsets.topic.replication.factor", replicas.to_string()),
         ("transaction.state.log.replication.factor", replicas.to_string()),
-        ("min.insync.replicas", min_isr.to_string()),
         ("transaction.state.log.min.isr", min_isr.to_string()),
         ("group.initial.rebalance.delay.ms", "0".to_owned()),
     ])

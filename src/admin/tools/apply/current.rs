@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::cluster::Cluster;
+use config::automatic::{self, MIN_ISR, MIN_ISR_MARK};
 use config::topic_rule::RULE_PREFIX;
 use model::ErrorCode;
 
@@ -53,7 +54,7 @@ pub async fn configs(
     for (resource, result) in resources.into_iter().zip(described) {
         let mut own = OwnConfigs::new();
         for config in result.map_err(|error| error.context(format!("the configuration of {resource}")))? {
-            let is_state = [RULE_PREFIX, config::APPLIED_PREFIX, config::MIN_FREE_CONFIRMED]
+            let is_state = [RULE_PREFIX, config::APPLIED_PREFIX, config::MIN_FREE_CONFIRMED, automatic::PREFIX]
                 .iter()
                 .any(|it| config.name.starts_with(it));
             let is_config = !is_state && !mirroring::is_state_key(&config.name);
@@ -64,5 +65,29 @@ pub async fn configs(
         }
         all.insert(resource, own);
     }
+    remove_automatic_min_isrs(cluster, &mut all).await?;
     Ok(all)
+}
+
+/// Leaves out each minimum ISR that the controller has chosen. Nobody has set such a value, so it is neither exported
+/// nor pruned, and a file with the same value still has to set it.
+async fn remove_automatic_min_isrs(
+    cluster: &mut Cluster,
+    all: &mut BTreeMap<Resource, OwnConfigs>,
+) -> Result<(), ToolError> {
+    let with_minimum = all.iter().filter(|(_, own)| own.contains_key(MIN_ISR));
+    let resources = Vec::from_iter(with_minimum.map(|(resource, _)| resource.clone()));
+    if resources.is_empty() {
+        return Ok(());
+    }
+    let marks = configs::describe(cluster, &resources, Some(&[MIN_ISR_MARK])).await?;
+    for (resource, mut marks) in resources.iter().zip(marks) {
+        let Some(marked) = marks.remove(MIN_ISR_MARK) else { continue };
+        if let Some(own) = all.get_mut(resource)
+            && own.get(MIN_ISR) == Some(&Some(marked))
+        {
+            own.remove(MIN_ISR);
+        }
+    }
+    Ok(())
 }

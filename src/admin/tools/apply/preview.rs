@@ -3,19 +3,17 @@
 use std::collections::BTreeSet;
 
 use client::cluster::Cluster;
+use config::automatic::MIN_ISR;
 use config::topic_rule::TopicRule;
 
 use super::file::File;
 use super::outcome::Outcome;
 use super::prune::is_of_streams;
 use super::step::{Step, new_values};
-use crate::configs::{self, ResourceType};
+use crate::configs::{self, Resource, ResourceType};
 use crate::consequences::{ConfigChanges, Forecast, Removal};
 use crate::report::first_few;
-use crate::{acl, quota};
-
-const MIN_ISR: &str = "min.insync.replicas";
-const DEFAULT_REPLICAS: &str = "default.replication.factor";
+use crate::{acl, quota, topic};
 
 /// The consequences of a plan, found out before its first step.
 #[derive(Debug, Default)]
@@ -26,6 +24,8 @@ pub struct Preview {
     of_rules: Vec<String>,
     /// The cluster's default replication factor. It is read only if the plan creates a topic with an explicit factor.
     default_replicas: Option<i16>,
+    /// The cluster's minimum ISR, also if it is automatic. It is read only if the plan changes the brokers' configs.
+    min_isr: Option<u32>,
 }
 
 impl Preview {
@@ -33,12 +33,12 @@ impl Preview {
         let mut rules = Vec::new();
         let mut deleted = Vec::new();
         let mut configured = ConfigChanges::new();
-        let mut sets_replicas = false;
+        let mut topic_with_factor = None;
         for outcome in outcomes {
             match &outcome.step {
                 Step::DeleteTopic(name) => deleted.push(name.clone()),
                 Step::Configure(resource, changes) => configured.push((resource.clone(), new_values(changes))),
-                Step::CreateTopic { replication_factor: Some(_), .. } => sets_replicas = true,
+                Step::CreateTopic { name, replication_factor: Some(_), .. } => topic_with_factor = Some(name),
                 Step::SetRule { name, new, .. } => rules.push((name, new.as_ref())),
                 _ => {}
             }
@@ -47,7 +47,12 @@ impl Preview {
         let forecast = Forecast::of_configs(cluster, &configured).await;
         let mut retention = forecast.removals();
         retention.retain(|removal| !deleted.contains(&removal.topic));
-        let default_replicas = if sets_replicas { default_replicas(cluster).await } else { None };
+        let default_replicas = match topic_with_factor {
+            Some(name) => topic::default_replicas(cluster, name).await,
+            None => None,
+        };
+        let changes_defaults = configured.iter().any(|(resource, _)| resource.kind == ResourceType::Broker);
+        let min_isr = if changes_defaults { stored_min_isr(cluster).await } else { None };
         let mut of_rules = Vec::new();
         if !rules.is_empty() {
             let new = Vec::from_iter(rules.iter().filter_map(|(name, rule)| Some((*name, (*rule)?))));
@@ -55,7 +60,7 @@ impl Preview {
             of_rules = super::rules::breaches(cluster, file, &new).await.unwrap_or_else(unchecked);
             of_rules.extend(crate::rule::effects::on_protection(cluster, &rules).await);
         }
-        Self { of_rules, deletions, retention, gap: forecast.warning(), default_replicas }
+        Self { of_rules, deletions, retention, gap: forecast.warning(), default_replicas, min_isr }
     }
 
     /// Returns what these steps of the plan remove.
@@ -79,7 +84,7 @@ impl Preview {
 
     /// Returns the warnings for these steps of the plan, besides those for their removals.
     pub fn warnings(&self, steps: &[&Step]) -> Vec<String> {
-        let mut warnings = Vec::from_iter(steps.iter().filter_map(|step| Self::warning(step)));
+        let mut warnings = Vec::from_iter(steps.iter().filter_map(|step| self.warning(step)));
         warnings.extend(self.few_replicas(steps));
         if steps.iter().any(|step| matches!(step, Step::SetRule { .. })) {
             warnings.extend(self.of_rules.clone());
@@ -116,7 +121,7 @@ impl Preview {
         Some(format!("new topics with fewer replicas than the cluster's default of {default}: {}", first_few(topics)))
     }
 
-    fn warning(step: &Step) -> Option<String> {
+    fn warning(&self, step: &Step) -> Option<String> {
         match step {
             Step::DeleteTopic(name) if is_of_streams(name) => Some(format!(
                 "{name} looks like the state of a Kafka Streams application: --keep-streams-topics keeps it"
@@ -138,7 +143,7 @@ impl Preview {
             }
             Step::Configure(resource, changes) if resource.kind == ResourceType::Broker => {
                 let change = changes.iter().find(|change| change.key == MIN_ISR)?;
-                let old: u32 = change.old.as_ref()?.parse().ok()?;
+                let old = self.min_isr?;
                 let new: u32 = change.new.as_ref()?.parse().ok()?;
                 if new >= old {
                     return None;
@@ -150,7 +155,8 @@ impl Preview {
     }
 }
 
-/// Returns the cluster's default replication factor, or `None` if the client may not read it.
-async fn default_replicas(cluster: &mut Cluster) -> Option<i16> {
-    configs::of_bootstrap_broker(cluster, DEFAULT_REPLICAS).await?.value?.parse().ok()
+/// Returns the minimum ISR among the defaults of all brokers, or `None` if the client may not read it.
+async fn stored_min_isr(cluster: &mut Cluster) -> Option<u32> {
+    let described = configs::describe(cluster, &[Resource::broker_defaults()], Some(&[MIN_ISR])).await.ok()?;
+    described.first()?.get(MIN_ISR)?.parse().ok()
 }

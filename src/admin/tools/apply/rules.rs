@@ -130,12 +130,19 @@ pub async fn breaches(
     let topics = || file.resources.iter().filter(|(resource, _)| resource.kind == ResourceType::Topic);
     let described = topics().map(|(topic, _)| topic.clone()).filter(|topic| existing.contains_key(&topic.name));
     let mut own = current::configs(cluster, described.collect()).await?;
+    let mut default_replicas = None;
     for (topic, declared) in topics() {
         let set = own.remove(topic).into_iter().flatten().filter_map(|(key, value)| Some((key, value?)));
         let Ok(state) = TopicState::new(&node, &set.chain(declared_configs(declared)).collect_map()) else { continue };
         let (partitions, replicas) = match existing.get(&topic.name) {
             Some(it) => (it.partitions, it.replication_factors.first().copied().unwrap_or(1)),
-            None => (default_count("num.partitions"), default_count("default.replication.factor")),
+            None => {
+                if default_replicas.is_none() {
+                    default_replicas = crate::topic::default_replicas(cluster, &topic.name).await;
+                }
+                let configured = default_count("default.replication.factor");
+                (default_count("num.partitions"), default_replicas.map_or(configured, |count| count as usize))
+            }
         };
         let partitions = declared.partitions.map_or(partitions, |count| count as usize);
         let state = state.with_size(partitions, declared.replication_factor.map_or(replicas, |count| count as usize));

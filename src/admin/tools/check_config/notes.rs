@@ -1,5 +1,6 @@
 //! Notes on settings that are valid, but have a cost that is easy to miss.
 
+use config::automatic::DEFAULT_REPLICATION_FACTOR;
 use config::{NodeConfig, Settings};
 use model::InternalTopic;
 
@@ -31,23 +32,17 @@ pub fn of_timeouts(settings: &Settings) -> Vec<Note> {
 /// Finds replication factors of 1 in a cluster with at least three voters. Such a cluster is meant to survive the loss
 /// of a node, but a topic with one replica would not.
 pub fn of_replication_factors(config: &NodeConfig) -> Vec<Note> {
-    const DEFAULT: &str = "default.replication.factor";
     let voters = config.voters.len().max(config.bootstrap_servers.len());
     if voters < 3 {
         return Vec::new();
     }
     let is_one = |key: &str| config.settings().get(key).is_some_and(|value| value.trim() == "1");
-    let mut keys = Vec::from_iter(InternalTopic::REPLICATION_FACTOR_KEYS.into_iter().filter(|key| is_one(key)));
-    // If `default.replication.factor` is not set, it defaults to 1. Warn of that default only on a controller, because
-    // a broker that does not set the key uses the controller's value.
-    if is_one(DEFAULT) || (config.is_controller && config.topics.default_replication_factor == 1) {
-        keys.push(DEFAULT);
-    }
+    let keys = InternalTopic::REPLICATION_FACTOR_KEYS.into_iter().chain([DEFAULT_REPLICATION_FACTOR]);
     let message = format!(
         "it is 1, although there are {voters} voters, so one lost disk loses the records of such a topic; with three \
          brokers, set it to 3"
     );
-    keys.into_iter().map(|key| (key, message.clone())).collect()
+    keys.filter(|key| is_one(key)).map(|key| (key, message.clone())).collect()
 }
 
 #[cfg(test)]
@@ -85,8 +80,8 @@ mod tests {
             keys(of_replication_factors(&node))
         };
         assert!(of(",2@b:9093 offsets.topic.replication.factor=1").is_empty());
-        assert!(of(",2@b:9093,3@c:9093 default.replication.factor=3").is_empty());
-        let noted = of(",2@b:9093,3@c:9093 offsets.topic.replication.factor=1");
+        assert!(of(",2@b:9093,3@c:9093").is_empty());
+        let noted = of(",2@b:9093,3@c:9093 offsets.topic.replication.factor=1 default.replication.factor=1");
         assert_eq!(noted, ["offsets.topic.replication.factor", "default.replication.factor"]);
     }
 }

@@ -7,6 +7,7 @@ mod changes;
 mod commands;
 mod connecting;
 mod consequences;
+mod default_copies;
 mod directories;
 mod dropped;
 mod files;

@@ -154,7 +154,7 @@ fn one_replica(topics: &[&str], brokers: usize, command: &dyn Fn(&str) -> String
     let owner = if topics.len() == 1 { "its" } else { "their" };
     let message = format!("only one replica among {brokers} brokers, so a lost disk loses {owner} records");
     let replicate = advice(topics, "partition move", "--replication-factor 3", command);
-    problem(Risk, subject(topics), message, format!("{replicate}; new topics get default.replication.factor"))
+    problem(Risk, subject(topics), message, replicate)
 }
 
 #[cfg(test)]
@@ -191,7 +191,7 @@ mod tests {
         expect![[r#"
             topic __consumer_offsets: only 1 replica, although there are 3 brokers; run `partition move --topic __consumer_offsets --replication-factor 3`; also set offsets.topic.replication.factor=3 in the brokers' configuration files, for internal topics created later
             topic _schemas: only 2 replicas, although there are 3 brokers; run `partition move --topic _schemas --replication-factor 3`; also set offsets.topic.replication.factor=3 in the brokers' configuration files, for internal topics created later
-            warning: 2 topics: only one replica among 3 brokers, so a lost disk loses their records; run `partition move --topic=a --topic=b --replication-factor 3`; new topics get default.replication.factor
+            warning: 2 topics: only one replica among 3 brokers, so a lost disk loses their records; run `partition move --topic=a --topic=b --replication-factor 3`
         "#]].assert_eq(&text(3, &topics));
     }
 
@@ -209,7 +209,7 @@ mod tests {
     fn a_topic_that_needs_all_of_its_replicas_gets_a_warning_among_three_brokers() {
         let topics = [("a", 2, "2"), ("b", 2, "3"), ("c", 3, "3"), ("d", 3, "2"), ("e", 2, "1"), ("f", 1, "2")];
         expect![[r#"
-            warning: topic f: only one replica among 3 brokers, so a lost disk loses its records; run `partition move --topic=f --replication-factor 3`; new topics get default.replication.factor
+            warning: topic f: only one replica among 3 brokers, so a lost disk loses its records; run `partition move --topic=f --replication-factor 3`
             warning: 2 topics: min.insync.replicas leaves no replica to spare, so acks=all is rejected while one broker is down; run `partition move --topic=a --topic=b --replication-factor 3`
             warning: topic c: min.insync.replicas leaves no replica to spare, so acks=all is rejected while one broker is down; run `config set --topic=c min.insync.replicas=2`
         "#]].assert_eq(&text(3, &topics));
