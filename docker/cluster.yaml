@@ -61,9 +61,6 @@ configs:
       listeners=INTERNAL://0.0.0.0:19092,EXTERNAL://0.0.0.0:9092,CONTROLLER://0.0.0.0:9093
       advertised.listeners=INTERNAL://ottla-1:19092,EXTERNAL://127.0.0.1:9092
       log.dirs=/data
-      default.replication.factor=3
-      min.insync.replicas=2
-      offsets.topic.replication.factor=3
   node-2:
     content: |
       process.roles=broker,controller
@@ -75,9 +72,6 @@ configs:
       listeners=INTERNAL://0.0.0.0:19092,EXTERNAL://0.0.0.0:9094,CONTROLLER://0.0.0.0:9093
       advertised.listeners=INTERNAL://ottla-2:19092,EXTERNAL://127.0.0.1:9094
       log.dirs=/data
-      default.replication.factor=3
-      min.insync.replicas=2
-      offsets.topic.replication.factor=3
   node-3:
     content: |
       process.roles=broker,controller
@@ -89,6 +83,3 @@ configs:
       listeners=INTERNAL://0.0.0.0:19092,EXTERNAL://0.0.0.0:9096,CONTROLLER://0.0.0.0:9093
       advertised.listeners=INTERNAL://ottla-3:19092,EXTERNAL://127.0.0.1:9096
       log.dirs=/data
-      default.replication.factor=3
-      min.insync.replicas=2
-      offsets.topic.replication.factor=3

@@ -36,7 +36,6 @@ ssl.keystore.certificate.chain: ${dir:/etc/tls:tls.crt}
 default.replication.factor: {{ $factor }}
 offsets.topic.replication.factor: {{ $factor }}
 transaction.state.log.replication.factor: {{ $factor }}
-min.insync.replicas: {{ $minIsr }}
 transaction.state.log.min.isr: {{ $minIsr }}
 # The other voters may still wait for a volume or the image. A broker that gave up would sit out a restart's back-off.
 initial.broker.registration.timeout.ms: 900000
