@@ -47,8 +47,8 @@ start_all 1 2 3
 healthy
 production.checklist-for-production.1
 production.checklist-for-production.2
-production.checklist-for-production.3 | grep -E 'min.insync.replicas\W+2'
-production.checklist-for-production.4
+production.checklist-for-production.3
+ottla config get --topic orders min.insync.replicas | grep -E 'min.insync.replicas\W+2'
 for each in 1 2 3; do on $each operations.rolling-upgrade.1; check; done
 
 sed '1,5s/1\b/4/g; s/127.0.0.4/127.0.0.1/g; s/,CONTROLLER:.*//; s/broker,controller/broker/
