@@ -5,7 +5,7 @@ from pathlib import Path
 import expectations
 from control_plane import helm
 from kubelet import Kubelet
-from release import CHART, IMAGE, Release
+from release import CHART, Release
 from sandbox import HOME
 from support import expect, refused, run
 from traffic import Traffic
@@ -43,12 +43,6 @@ def last_release(kubelet: Kubelet) -> None:
     expectations.rolls(release, traffic, lambda: release.apply_chart(old_chart, "--set=brokers.replicas=4"))
     traffic.finish()
     release.uninstall()
-
-    # An image of that release cannot take a password from a variable, and may have any tag.
-    users = ["--set=tls.secret=tls,scram.enabled=true", "--set=scram.users[0].name=a,scram.users[0].secret=a"]
-    old = [(f"--set=image=registry.invalid/ottla{tag}", "--password=") for tag in [":0.5.0", ":latest", "@sha256:00"]]
-    for image, option in [(IMAGE, "--password-env="), *old]:
-        expect(f"{option} with {image}", option in helm("template", "ottla", CHART, image, *users), True)
 
 
 def extract_chart() -> Path:

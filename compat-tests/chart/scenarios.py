@@ -49,6 +49,15 @@ def bad_values(_: Kubelet) -> None:
         refused(reason, helm, "template", "ottla", CHART, IMAGE, f"--set={option}")
 
 
+def passwords(_: Kubelet) -> None:
+    """No password is an argument, which the process list would show, however the image is named."""
+    users = ["--set=tls.secret=tls,scram.enabled=true", "--set=scram.users[0].name=a,scram.users[0].secret=a"]
+    for name in [":0.6.0", ":latest", "@sha256:00", ""]:
+        manifests = helm("template", "ottla", CHART, f"--set=image=registry.invalid/ottla{name}", *users)
+        arguments = [line.strip() for line in manifests.splitlines() if "--password" in line or "$(PASSWORD)" in line]
+        expect(f"the arguments with the image ottla{name}", arguments, ["- --password-env=PASSWORD"])
+
+
 def default(kubelet: Kubelet) -> None:
     release = Release(kubelet, "combined")
     release.apply()
@@ -262,6 +271,7 @@ SCENARIOS: dict[str, Callable[[Kubelet], None]] = {
     scenario.__name__: scenario
     for scenario in [
         bad_values,
+        passwords,
         default,
         dedicated,
         secure,

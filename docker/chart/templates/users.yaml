@@ -31,15 +31,7 @@ spec:
             - user
             - set
             - {{ quote $user.name }}
-            {{- /*
-            Ottla 0.5 and earlier can take the password only as an argument, which the process list shows. Any image may
-            be that old, unless its tag is a later version.
-            */}}
-            {{- if regexMatch `:v?(0\.([6-9]|[1-9]\d+)|[1-9]\d*\.\d+)\.\d+[^/]*$` $.Values.image }}
             - --password-env=PASSWORD
-            {{- else }}
-            - --password=$(PASSWORD)
-            {{- end }}
             - --bootstrap-server={{ include "ottla.adminAddress" $ }}
             - --command-config=/etc/ottla/admin.properties
           env:
