@@ -30,19 +30,19 @@ services:
   ottla-1:
     <<: *serve
     depends_on: { format-1: { condition: service_completed_successfully } }
-    ports: ["9092:9092", "127.0.0.1:${OTTLA_REGISTRY:+8081}:8081"]
+    ports: ["127.0.0.1:9092:9092", "127.0.0.1:${OTTLA_REGISTRY:+8081}:8081"]
     volumes: ["data-1:/data"]
     configs: [{ source: node-1, target: /server.properties }]
   ottla-2:
     <<: *serve
     depends_on: { format-2: { condition: service_completed_successfully } }
-    ports: ["9094:9094", "127.0.0.1:${OTTLA_REGISTRY:+8082}:8081"]
+    ports: ["127.0.0.1:9094:9094", "127.0.0.1:${OTTLA_REGISTRY:+8082}:8081"]
     volumes: ["data-2:/data"]
     configs: [{ source: node-2, target: /server.properties }]
   ottla-3:
     <<: *serve
     depends_on: { format-3: { condition: service_completed_successfully } }
-    ports: ["9096:9096", "127.0.0.1:${OTTLA_REGISTRY:+8083}:8081"]
+    ports: ["127.0.0.1:9096:9096", "127.0.0.1:${OTTLA_REGISTRY:+8083}:8081"]
     volumes: ["data-3:/data"]
     configs: [{ source: node-3, target: /server.properties }]
 volumes:

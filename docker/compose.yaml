@@ -20,8 +20,8 @@ services:
       --console
       ${OTTLA_REGISTRY:+--registry=:8081}
     ports:
-      - "9092:9092"
-      # The console and the registry have no login here, so only this machine gets them.
+      # Nothing has a login here, so only this machine gets these ports.
+      - "127.0.0.1:9092:9092"
       - "127.0.0.1:9404:9404"
       - "127.0.0.1:${OTTLA_REGISTRY:+8081}:8081"
     volumes:

@@ -14,7 +14,7 @@ services:
     image: apache/kafka:4.3.1
     hostname: kafka-1
     container_name: kafka-1
-    ports: ["9192:9092"]
+    ports: ["127.0.0.1:9192:9092"]
     environment:
       <<: *environment
       KAFKA_NODE_ID: 1
@@ -23,7 +23,7 @@ services:
     image: apache/kafka:4.3.1
     hostname: kafka-2
     container_name: kafka-2
-    ports: ["9292:9092"]
+    ports: ["127.0.0.1:9292:9092"]
     environment:
       <<: *environment
       KAFKA_NODE_ID: 2
@@ -32,7 +32,7 @@ services:
     image: apache/kafka:4.3.1
     hostname: kafka-3
     container_name: kafka-3
-    ports: ["9392:9092"]
+    ports: ["127.0.0.1:9392:9092"]
     environment:
       <<: *environment
       KAFKA_NODE_ID: 3
