@@ -41,7 +41,8 @@ pub fn check(data: &[u8]) -> bool {
         let (mut client, server) = tokio::io::duplex(data.len() + 1_024);
         client.write_all(data).await.unwrap();
         // The client stays, and the paused clock skips to the server's time limits.
-        let exchange = async { tokio::join!(web::answer(server, pages.clone()), client.read_to_end(&mut responses)) };
+        let exchange =
+            async { tokio::join!(web::answer(server, true, pages.clone()), client.read_to_end(&mut responses)) };
         let ended = tokio::time::timeout(PATIENCE, exchange).await;
         assert!(ended.is_ok(), "the server should close a silent connection");
     });

@@ -88,6 +88,8 @@ pub struct Request {
     pub token: Option<AccessToken>,
     /// True if the request has the header `X-Forwarded-Access-Token`.
     pub is_from_login_proxy: bool,
+    /// True if the client has connected to a loopback address of this machine.
+    pub is_on_loopback: bool,
 }
 
 /// The value of `X-Forwarded-Access-Token`, or else the Bearer token of `Authorization`.
@@ -184,7 +186,7 @@ impl Page {
 }
 
 impl Request {
-    fn new(request: &hyper::Request<Incoming>) -> Self {
+    fn new(request: &hyper::Request<Incoming>, is_on_loopback: bool) -> Self {
         let header = |name| request.headers().get(name).and_then(|value| value.to_str().ok());
         // Other programs on this host may have set cookies that are not ASCII.
         let cookies = request.headers().get_all(COOKIE).iter().map(|it| String::from_utf8_lossy(it.as_bytes()));
@@ -201,6 +203,7 @@ impl Request {
                 .and_then(|host| Some(host.parse::<Authority>().ok()?.host().to_owned()))
                 .unwrap_or_default(),
             is_form: false,
+            is_on_loopback,
             is_https: header(ORIGIN).is_some_and(|origin| origin.starts_with("https://")),
             cookies: Cookies(cookies.collect::<Vec<_>>().join(";")),
         }
@@ -261,7 +264,8 @@ pub async fn serve(listener: Arc<Listener>, pages: Arc<dyn Pages>) {
 
 async fn serve_connection(stream: Stream, pages: Arc<dyn Pages>) {
     let peer = stream.peer_addr();
-    if let Err(error) = answer(stream.into_io(), pages).await {
+    let is_on_loopback = stream.local_addr().is_ok_and(|address| address.ip().is_loopback());
+    if let Err(error) = answer(stream.into_io(), is_on_loopback, pages).await {
         tracing::debug!(%peer, %error, "an HTTP connection failed");
     }
 }
@@ -270,8 +274,12 @@ async fn serve_connection(stream: Stream, pages: Arc<dyn Pages>) {
 ///
 /// # Errors
 /// The connection breaks, or a request is malformed or late.
-pub async fn answer(connection: impl AsyncRead + AsyncWrite + Unpin, pages: Arc<dyn Pages>) -> hyper::Result<()> {
-    let service = service_fn(|request| respond(request, pages.clone()));
+pub async fn answer(
+    connection: impl AsyncRead + AsyncWrite + Unpin,
+    is_on_loopback: bool,
+    pages: Arc<dyn Pages>,
+) -> hyper::Result<()> {
+    let service = service_fn(|request| respond(request, is_on_loopback, pages.clone()));
     let mut server = http1::Builder::new();
     server.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT);
     server.serve_connection(TokioIo::new(connection), service).await
@@ -279,6 +287,7 @@ pub async fn answer(connection: impl AsyncRead + AsyncWrite + Unpin, pages: Arc<
 
 async fn respond(
     request: hyper::Request<Incoming>,
+    is_on_loopback: bool,
     pages: Arc<dyn Pages>,
 ) -> Result<Response<Full<Bytes>>, Infallible> {
     let accepted = request.headers().get(ACCEPT_ENCODING).and_then(|value| value.to_str().ok()).unwrap_or_default();
@@ -291,7 +300,7 @@ async fn respond(
         response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
         return Ok(response);
     }
-    let mut page_request = Request::new(&request);
+    let mut page_request = Request::new(&request, is_on_loopback);
     let page = match if is_form { forms::read(request).await } else { Ok(Vec::new()) } {
         Ok(fields) => {
             page_request.parameters.extend(fields);

@@ -73,7 +73,8 @@ async fn the_parameters_and_credentials_of_a_request_are_decoded() {
     assert!(head.starts_with("HTTP/1.1 401 ") && head.contains("www-authenticate: Basic "), "{head}");
     let expected = "Request { path: \"/request\", parameters: [(\"group\", \"a&b c\"), (\"x\", \"\")], \
                     credentials: Some(Credentials(alice, password [hidden])), host: \"[::1]\", is_form: false, \
-                    is_https: false, cookies: [hidden], token: None, is_from_login_proxy: false }\n";
+                    is_https: false, cookies: [hidden], token: None, is_from_login_proxy: false, \
+                    is_on_loopback: true }\n";
     assert_eq!(String::from_utf8(body).unwrap(), expected);
     let (head, _) = request(&listener, "GET /request HTTP/1.1\r\nAccept: text/html,*/*").await;
     assert!(head.starts_with("HTTP/1.1 401 ") && !head.contains("www-authenticate"), "{head}");

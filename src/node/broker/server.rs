@@ -13,14 +13,14 @@ pub(crate) mod recovery;
 mod service;
 mod space;
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
 use arc_swap::ArcSwap;
 use channels::UserListener;
-use config::NodeConfig;
+use config::{HostPort, NodeConfig};
 use controller::{Controller, ControllerConfig};
 use controller_server::{
     Addresses, BrokerLivenessMonitor, ControllerNode, ControllerRegistration, ControllerService, Controllers,
@@ -65,7 +65,7 @@ pub struct Running {
     pub(crate) broker: Option<RunningBroker>,
     /// Serves metrics, if `ottla.metrics.listener` is set.
     metrics: Option<Worker>,
-    /// Serves the console, if `ottla.console.listener` is set.
+    /// Serves the console, if it has an address of its own.
     console_server: Option<Worker>,
     console_address: Option<SocketAddr>,
     console: Console,
@@ -256,22 +256,36 @@ impl Running {
         let Some(address) = &self.config.metrics_listener else { return Ok(()) };
         let sources = self.metrics_sources()?;
         let takes_tokens = !matches!(UserListener::for_tokens(&self.config), Ok(None));
-        let console = ConsolePages { console: self.console.clone(), images: sources.images.clone(), takes_tokens };
-        let beside_metrics = match &self.config.console_listener {
-            Some(own) if self.config.console_enable => {
-                let served = console.serve(own).await;
-                let (worker, bound) = served.with_context(|| format!("{}: {own}", config::CONSOLE_LISTENER))?;
-                self.console_server = Some(worker);
-                self.console_address = Some(bound);
-                None
-            }
-            _ => Some(console),
-        };
+        let is_for_loopback = self.is_console_for_loopback();
+        let images = sources.images.clone();
+        let console = ConsolePages { console: self.console.clone(), images, takes_tokens, is_for_loopback };
+        let mut own_address = self.config.console_listener.clone().filter(|_| self.config.console_enable);
+        let beside_metrics = own_address.is_none().then(|| console.clone());
         let served = metrics::serve(address, sources, beside_metrics).await;
         let (worker, bound) = served.with_context(|| format!("{}: {address}", config::METRICS_LISTENER))?;
         self.metrics = Some(worker);
-        self.console_address.get_or_insert(bound);
+        self.console_address = Some(bound);
+        // With `--metrics=10.0.0.5:9404`, nobody could reach the console there. Give it the same port on loopback.
+        if is_for_loopback && !bound.ip().is_loopback() && !bound.ip().is_unspecified() {
+            own_address = Some(HostPort { host: Ipv4Addr::LOCALHOST.to_string(), port: bound.port() });
+        }
+        if let Some(own) = own_address {
+            let served = console.serve(&own).await;
+            let (worker, bound) = served.with_context(|| format!("{}: {own}", config::CONSOLE_LISTENER))?;
+            self.console_server = Some(worker);
+            self.console_address = Some(bound);
+        }
         Ok(())
+    }
+
+    /// Returns true if the console must answer only on loopback. Without a login it can do what a Kafka client can, so
+    /// it reaches no further than the broker's listeners, unless the operator has given it an address.
+    fn is_console_for_loopback(&self) -> bool {
+        if !self.config.console_enable || !self.config.is_broker || self.config.console_listener.is_some() {
+            return false;
+        }
+        let is_broker_on_loopback = self.addresses.iter().all(|address| address.ip().to_canonical().is_loopback());
+        is_broker_on_loopback && !self.user_listener().is_ok_and(|listener| listener.needs_login())
     }
 
     pub(crate) fn metrics_sources(&self) -> anyhow::Result<metrics::Sources> {
@@ -477,4 +491,46 @@ async fn server_failed(server: Option<&Server>) -> String {
 fn controller_factory(config: &Arc<NodeConfig>, cluster_id: &ClusterId) -> impl Fn() -> Controller + Send + 'static {
     let settings = ControllerConfig { cluster_id: cluster_id.clone(), node: config.clone(), node_id: config.node_id };
     move || Controller::new(settings.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use web::{Pages as _, Request, StatusCode};
+
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_console_without_a_login_reaches_no_further_than_the_brokers_listeners() {
+        let on_all = [
+            ("listeners", "PLAINTEXT://:0,CONTROLLER://127.0.0.1:0"),
+            ("advertised.listeners", "PLAINTEXT://localhost:0"),
+        ];
+        let with_login = [
+            ("listener.security.protocol.map", "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"),
+            ("inter.broker.listener.name", "PLAINTEXT"),
+            ("sasl.enabled.mechanisms", "PLAIN"),
+            ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
+            (
+                "listener.name.plaintext.plain.sasl.jaas.config",
+                "x.PlainLoginModule required username=a password=b user_a=b;",
+            ),
+        ];
+        let own_address = [(config::CONSOLE_LISTENER, "0")];
+        for (settings, expected) in [(&[][..], true), (&on_all, false), (&with_login, false), (&own_address, false)] {
+            let dir = tempfile::tempdir().unwrap();
+            let console = [(config::CONSOLE_ENABLE, "true"), (config::METRICS_LISTENER, ":0")];
+            let running = crate::node_tests::start(1, &dir, &[&console[..], settings].concat()).await;
+            let is_for_loopback = running.is_console_for_loopback();
+            assert_eq!(is_for_loopback, expected, "{settings:?}");
+
+            let images = running.metadata.watch().0;
+            let pages = ConsolePages { console: Console::default(), images, takes_tokens: false, is_for_loopback };
+            for is_on_loopback in [true, false] {
+                let page = pages.page(Request { is_on_loopback, ..Request::default() }).await;
+                let is_refused = page.is_some_and(|page| page.status == StatusCode::FORBIDDEN);
+                assert_eq!(is_refused, expected && !is_on_loopback, "{settings:?}");
+            }
+            running.stop().await.unwrap();
+        }
+    }
 }

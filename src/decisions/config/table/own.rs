@@ -13,7 +13,7 @@ keys! {
     "ottla.console.enable" Boolean "false" any(), Medium ReadOnly,
         "Whether the web console is served.";
     "ottla.console.listener" String null any(), Low ReadOnly,
-        "An address for the console alone, as HOST:PORT or as a port on 127.0.0.1. Without it, the console shares that of the metrics, which need no login.";
+        "An address for the console alone, as HOST:PORT or as a port on 127.0.0.1. Without it, the console shares that of the metrics, which need no login. A console without a login then answers only on loopback, if all listeners of the broker do.";
     "ottla.console.cluster.name" String null any(), Low ReadOnly,
         "The name that the console shows on every page and in the browser's tab, in place of the cluster id.";
     "ottla.console.token.listener" String null any(), Low ReadOnly,

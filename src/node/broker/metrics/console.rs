@@ -13,11 +13,14 @@ use web::{Page, PageFuture, StatusCode};
 pub type Console = Arc<OnceLock<Arc<dyn web::Pages>>>;
 
 /// The pages of the console. They are disabled while any ACL names a specific host.
+#[derive(Clone)]
 pub struct ConsolePages {
     pub console: Console,
     pub images: watch::Receiver<AppliedImage>,
     /// True if its users come through a login proxy.
     pub takes_tokens: bool,
+    /// True if it answers only on loopback addresses, although its port may be open on others.
+    pub is_for_loopback: bool,
 }
 
 impl ConsolePages {
@@ -40,6 +43,11 @@ impl ConsolePages {
 impl web::Pages for ConsolePages {
     fn page(&self, request: web::Request) -> PageFuture<'_> {
         Box::pin(async move {
+            if self.is_for_loopback && !request.is_on_loopback {
+                let message = "the console has no login, so it answers only on 127.0.0.1, like the broker's listeners; \
+                               ottla.console.listener gives it another address";
+                return Some(Page::text(StatusCode::FORBIDDEN, message));
+            }
             // The console's requests come from this node's address, not from the user's, so they would bypass such an ACL.
             if self.has_acls_with_hosts() {
                 let message = "the console is disabled because an ACL has a host other than *";
