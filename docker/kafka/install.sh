@@ -58,3 +58,5 @@ for directory in /home/appuser /opt/kafka /etc/kafka /etc/confluent /var/lib/kaf
     chown -R 1000:0 "$root$directory"
     chmod -R g+w "$root$directory"
 done
+# That user does not own its log directory, so its node could not close the directory to other accounts.
+chmod o-rwx "$root/bitnami/kafka/data"

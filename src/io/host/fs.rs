@@ -1,6 +1,7 @@
 //! Files and directories. Most errors include the path. Every call that may wait for a disk goes through
 //! [`may_block`](crate::task::may_block).
 
+mod access;
 mod dir;
 mod file;
 mod identity;
@@ -11,6 +12,7 @@ mod reserve;
 mod unreadable;
 mod usage;
 
+pub use access::{close_to_others, is_open_to_others, is_shared, stranger_id};
 pub use dir::{
     DirEntryInfo, FileStamp, absolute, create_dir, create_dir_all, create_dir_all_durably, exists, hard_link,
     is_mount_point, is_public, list_dir, metadata_len, read, read_to_string, remove_dir_all, remove_empty_dir,

@@ -74,6 +74,8 @@ pub struct Running {
     listener_tls: Vec<ListenerTls>,
     /// Watches the stores of `listener_tls`.
     certificates: Option<Worker>,
+    /// Reports the directories that other accounts can enter.
+    open_directories: Option<Worker>,
 }
 
 /// Watch channels for the newest metadata image and the quorum's status.
@@ -139,6 +141,7 @@ impl Running {
         let addresses = if config.is_broker { bound_broker.addresses() } else { bound_controller.addresses() }.to_vec();
         let logs = Arc::new(directories::open(config.clone()).await?);
         let cluster_id = logs.cluster_id().clone();
+        let open_directories = directories::permissions::close_and_watch(config.clone()).await?;
 
         let controller_addresses = Arc::new(Addresses::new(&shared_config).map_err(anyhow::Error::msg)?);
         for (host, _) in controller_addresses.bootstrap() {
@@ -214,6 +217,7 @@ impl Running {
             activity: None,
             listener_tls: listener_tls.clone(),
             certificates: certificates::start(listener_tls.clone()),
+            open_directories,
             metadata,
             raft_channel: controller_addresses.raft_metrics().clone(),
         };
@@ -443,7 +447,8 @@ impl Running {
 
     async fn stop_node(self) -> anyhow::Result<()> {
         let mut epoch = BrokerEpoch(-1);
-        for worker in [self.metrics, self.console_server, self.activity, self.certificates].into_iter().flatten() {
+        let watchers = [self.metrics, self.console_server, self.activity, self.certificates, self.open_directories];
+        for worker in watchers.into_iter().flatten() {
             worker.cancel().await;
         }
         if let Some(broker) = self.broker {

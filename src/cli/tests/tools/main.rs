@@ -21,6 +21,7 @@ mod mirror;
 mod mirror_split;
 mod moves;
 mod names;
+mod openness;
 mod password;
 mod produce;
 mod records;

@@ -1,7 +1,7 @@
 //! Directories, small files that are read or written in one call, and disk space.
 
 use std::io;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -24,12 +24,20 @@ pub struct DirEntryInfo {
     pub len: u64,
 }
 
-/// Creates a directory and its parents; does nothing if it exists.
+/// The mode of new directories, before the umask is applied. Other accounts get no permissions.
+const DIRECTORY_MODE: u32 = 0o770;
+
+/// Creates a directory that is closed to other accounts; does nothing if it exists. Missing parents are created too,
+/// and stay as open as the umask allows, because other programs may share them.
 pub fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     let path = path.as_ref();
     reserve::creating(path, 0, || {
         if_simulated!(process => process.files().create_dir_all(path));
-        may_block(|| std::fs::create_dir_all(path)).map_err(|e| with_path(path, e))?;
+        let create = || {
+            std::fs::create_dir_all(parent(path))?;
+            std::fs::DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(path)
+        };
+        may_block(create).map_err(|e| with_path(path, e))?;
         record(|| Change::Directory(path));
         Ok(())
     })
@@ -47,12 +55,13 @@ pub fn create_dir_all_durably(path: impl AsRef<Path>) -> io::Result<()> {
     })
 }
 
-/// Creates a directory whose parent exists. Returns false if the directory already exists.
+/// Creates a directory whose parent exists, and closes it to other accounts. Returns false if the directory already
+/// exists.
 pub fn create_dir(path: impl AsRef<Path>) -> io::Result<bool> {
     let path = path.as_ref();
     reserve::creating(path, 0, || {
         if_simulated!(process => process.files().create_dir(path));
-        match may_block(|| std::fs::create_dir(path)) {
+        match may_block(|| std::fs::DirBuilder::new().mode(DIRECTORY_MODE).create(path)) {
             Ok(()) => {
                 record(|| Change::Directory(path));
                 Ok(true)

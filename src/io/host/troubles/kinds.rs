@@ -104,6 +104,8 @@ troubles! {
     Metadata "metadata" DEGRADED "has a damaged copy of the metadata in",
         "run `ottla metadata backup`, and check the disk; see \"One damaged copy\" in docs/recovery.md";
     MetadataReplaced "metadata_replaced" WARNING "has replaced a damaged copy of the metadata in", "check the disk";
+    OpenDirectory "open_directory" WARNING "cannot keep other accounts out of",
+        "do that as root; meanwhile the node closes the folders inside";
     Scrub "scrub" DEGRADED "cannot read a segment of", "check the disk, then restart the broker";
     Repair "repair" DEGRADED "cannot repair its damaged replica of", RETRIES;
     RepairGivenUp "repair_given_up" DEGRADED "has given up repairing its damaged replica of",

@@ -4,6 +4,7 @@ mod company;
 mod damaged_metadata;
 mod founding;
 mod metadata_dir;
+pub(super) mod permissions;
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -61,7 +62,9 @@ pub fn format(config: &NodeConfig, cluster_id: &str, options: FormatOptions) -> 
         features,
         credentials: users.into_iter().map(|it| scram_record(it.name, it.mechanism, it.credential)).collect(),
     };
-    Ok(quorum::format(&options, host::clock::now())?)
+    let lines = quorum::format(&options, host::clock::now())?;
+    permissions::close(config)?;
+    Ok(lines)
 }
 
 fn initial_voters(config: &NodeConfig, options: &FormatOptions) -> anyhow::Result<InitialVoters> {

@@ -80,7 +80,7 @@ pub fn check_holds_no_data(config: &NodeConfig) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn all_dirs(config: &NodeConfig) -> anyhow::Result<Vec<PathBuf>> {
+pub(super) fn all_dirs(config: &NodeConfig) -> anyhow::Result<Vec<PathBuf>> {
     let mut dirs = paths(config)?;
     let metadata_dir = absolute(&config.metadata_log_dir)?;
     if !dirs.contains(&metadata_dir) {

@@ -106,7 +106,7 @@ fn steps_to_move_id(from: &Path, to: &Path) -> Vec<String> {
 }
 
 /// Returns a path as one word for a shell.
-fn quoted(path: &Path) -> String {
+pub(super) fn quoted(path: &Path) -> String {
     let text = path.display().to_string();
     if text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c)) {
         return text;
