@@ -24,6 +24,7 @@ fn with_tokens(harness: &Harness, name: &str) -> Result<String> {
         .with("listener.name.nodes.oauthbearer.sasl.server.callback.handler.class", VALIDATOR)
         .with("listener.name.controller.oauthbearer.sasl.server.callback.handler.class", VALIDATOR)
         .with("sasl.oauthbearer.jwks.endpoint.url", &server.keys_url())
+        .with("sasl.oauthbearer.allow.unverified.issuer", "true")
         .with("sasl.oauthbearer.expected.audience", AUDIENCE);
     let logins = [
         ("sasl.login.callback.handler.class", format!("{PACKAGE}.OAuthBearerLoginCallbackHandler")),

@@ -15,6 +15,8 @@ use crate::kit::jwt::SigningKey;
 use crate::kit::{Kind, Layout, port, stopwatch};
 
 const MODULE: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
+const UNSECURED_HANDLER: &str =
+    "org.apache.kafka.common.security.oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler";
 const HANDLER: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
 /// An Apache Kafka broker creates a token for its own login. This JAAS option sets the subject of that token.
 const LOGIN: &str = "unsecuredLoginStringClaim_sub=\"broker\"";
@@ -140,6 +142,7 @@ pub fn run(kind: Kind, dir: &Path, layout: Layout, keys: &Path, signing: &Signin
             "listener.name.unsecured.oauthbearer.sasl.jaas.config",
             &format!("{MODULE} required {LOGIN} unsecuredValidatorRequiredScope=\"read write\";"),
         )
+        .with("listener.name.unsecured.oauthbearer.sasl.server.callback.handler.class", UNSECURED_HANDLER)
         .with("listener.name.signed.oauthbearer.sasl.jaas.config", &format!("{MODULE} required;"))
         .with("listener.name.signed.oauthbearer.sasl.server.callback.handler.class", HANDLER)
         .with("sasl.oauthbearer.jwks.endpoint.url", &format!("file://{}", keys.display()))

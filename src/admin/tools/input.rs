@@ -93,26 +93,32 @@ pub fn properties(path: &Path) -> Result<Vec<(String, String)>, ToolError> {
 
 /// Decodes the `server.properties` of a node.
 ///
-/// If the file starts with a byte-order mark, Apache Kafka takes the mark for part of the first key, and so ignores
-/// that setting. Ottla does the same, because removing the mark would turn on a setting that may never have been in
-/// force. It warns instead of failing, because Kafka starts with such a file too.
+/// Apache Kafka takes a byte-order mark for part of the key that follows it, and so ignores that setting. Ignoring it
+/// may drop a restriction, and applying it would turn on a setting that may never have been in force. So the operator
+/// has to decide.
 ///
 /// # Errors
-/// The file is in UTF-16.
+/// The file is in UTF-16, or a byte-order mark hides a setting.
 pub fn server_properties(path: &Path, bytes: &[u8]) -> Result<String, ToolError> {
     let text = decode_properties(path, without_mark(path, bytes)?);
-    let first_line = text.split(['\r', '\n']).next().unwrap_or_default().trim();
-    if !bytes.starts_with(BYTE_ORDER_MARK) || first_line.is_empty() || first_line.starts_with(['#', '!']) {
-        return Ok(text);
+    let mark = config::decode_properties(BYTE_ORDER_MARK);
+    // Look at all lines, because a file that was joined from several may have a mark anywhere.
+    for (at, line) in config::decode_properties(bytes).replace("\r\n", "\n").split(['\r', '\n']).enumerate() {
+        let Some(line) = line.strip_prefix(&mark).map(str::trim) else { continue };
+        if line.is_empty() || line.starts_with(['#', '!']) {
+            continue;
+        }
+        // Print only the key, because the value may be a secret.
+        let key = line.split(['=', ':', ' ', '\t']).next().unwrap_or_default();
+        let reason = format!(
+            "line {}: a byte-order mark hides {key}, which Apache Kafka therefore ignores: save the file without the \
+             mark (BOM), as `sed -i 's/^\\xef\\xbb\\xbf//' '{}'` does",
+            at + 1,
+            path.display()
+        );
+        return Err(ToolError::file(path, reason));
     }
-    // Print only the key, because the value may be a secret.
-    let key = first_line.split(['=', ':', ' ', '\t']).next().unwrap_or_default();
-    let reason = format!(
-        "line 1: a byte-order mark hides {key}, as in Apache Kafka, so that setting is NOT in force: save the file \
-         without the mark (BOM) to apply it, or delete the line"
-    );
-    note(format!("warning: {}", ToolError::file(path, reason)));
-    Ok(BYTE_ORDER_MARK.iter().copied().map(char::from).chain(text.chars()).collect())
+    Ok(text)
 }
 
 /// Decodes ISO 8859-1, so that a file means the same as it does to Java. Warns if a setting is evidently in UTF-8.

@@ -161,9 +161,12 @@ async fn of_brokers(
                 let dynamic = entries.iter().filter(|entry| entry.config_source == ConfigSource::DynamicBroker.code());
                 let dormant = Vec::from_iter(dynamic.filter_map(|entry| rules::of_dynamic(&entry.name)));
                 let defaults = settings(entries.clone(), |source| source == ConfigSource::Default.code());
+                let of_file = entries.iter().filter(|entry| entry.config_source == ConfigSource::StaticBroker.code());
+                let restrictions = rules::of_restrictions(of_file.map(|it| (it.name.as_str(), it.value.as_deref())));
                 let settings = settings(entries, |source| source != ConfigSource::Default.code());
                 [
                     dormant,
+                    Vec::from_iter(restrictions),
                     changes::of_defaults(&defaults),
                     apart(move || rules::of_broker(&settings, startup_check)).await?,
                 ]

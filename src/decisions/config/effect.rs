@@ -173,7 +173,7 @@ pub(crate) fn why_ignored(scope: Scope, name: &str) -> Option<&'static str> {
 
 /// Returns why the listener or mechanism prefix of a broker setting is wrong or missing, or `None` if the prefix is
 /// fine. Apache Kafka also ignores a setting with a wrong prefix.
-fn wrong_prefix(name: &str) -> Option<&'static str> {
+pub(crate) fn wrong_prefix(name: &str) -> Option<&'static str> {
     const NEEDS_MECHANISM: [&str; 3] =
         ["sasl.jaas.config", "sasl.server.callback.handler.class", "sasl.login.callback.handler.class"];
     const OF_LISTENERS: [&str; 4] =

@@ -5,6 +5,7 @@
 //! - To read `server.properties`: [`NodeConfig::settings_of`] parses it, [`resolve_providers`] replaces variables such
 //!   as `${env:NAME}`, and [`NodeConfig::from_settings`] validates the result.
 //! - [`Key::effect`] says whether a node acts on a key, ignores it or refuses it.
+//! - [`NodeConfig::check_restrictions`] finds restrictions that are not in force because their keys are written wrongly.
 //! - [`lint()`] reports a file's unknown, invalid and deprecated settings, and those that have no effect.
 //! - [`NodeConfig::with_dynamic`] returns a copy of the configuration with new dynamic configs.
 //!   [`resolve_dynamic`] replaces the variables in those configs beforehand.
@@ -32,6 +33,7 @@ mod providers;
 mod readable;
 mod registry;
 mod remote;
+mod restrictions;
 mod rules;
 mod sections;
 mod spelling;
@@ -68,6 +70,7 @@ pub use remote::{
     AIVEN_STORAGE_MANAGER, Bucket, REMOTE_STORAGE_OPTIONS, REMOTE_STORAGE_URL, RemoteMetadataConfig, RemoteStoreConfig,
     StoreCompression, StoreLocation, StoreService, is_valid_key,
 };
+pub use restrictions::{HIDDEN, is_misspelling};
 pub use sections::{
     ControllerQuorumConfig, FetchConfig, GroupCoordinatorConfig, GuardsConfig, HealingConfig, KraftConfig,
     QuotasConfig, RemoteLogConfig, ReplicationConfig, ServerConfig, ServerLogsConfig, ShareGroupsConfig, SocketConfig,

@@ -8,6 +8,11 @@ use crate::{SaslProblem, SettingsError, strimzi};
 
 const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer.";
 
+/// Returns the class name of Apache Kafka's handler for signed tokens.
+pub(crate) fn kafkas_validator() -> String {
+    format!("{PACKAGE}OAuthBearerValidatorCallbackHandler")
+}
+
 /// The OAUTHBEARER handler that a class name refers to.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Handler {

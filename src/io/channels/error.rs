@@ -74,6 +74,20 @@ pub enum SaslProblem {
     /// Tokens must be signed, but no URL has the keys.
     #[error("sasl.oauthbearer.jwks.endpoint.url is not set, so no signature can be verified")]
     NoKeys,
+    /// Tokens must be signed, but no setting says by whom. The field is the prefix of the listener's settings.
+    #[error(
+        "no issuer is set, so the tokens of every tenant that shares these keys would log in: write \
+         {0}sasl.oauthbearer.expected.issuer=ISSUER, or else sasl.oauthbearer.allow.unverified.issuer=true"
+    )]
+    NoIssuer(String),
+    /// A setting names keys or an issuer, but the listener would take unsigned tokens.
+    #[error("{setting} is not in effect, so the listener would take unsigned tokens: write {line}")]
+    Unsigned {
+        /// The name of that setting.
+        setting: String,
+        /// The line that turns verification on.
+        line: String,
+    },
     /// A setting that is needed to retrieve tokens is missing.
     #[error("sasl.oauthbearer.{0} is not set")]
     NoTokenSetting(&'static str),

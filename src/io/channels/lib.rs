@@ -33,5 +33,5 @@ pub use outbound::{controller_channel, inter_broker_channel};
 pub use principal::{CertificateError, MappingRulesError, principal_mapper, principal_of_certificate};
 pub use sasl_listener::{KerberosRules, SaslListener};
 pub use tls::warn_once;
-pub use token_rules::TokenRules;
+pub use token_rules::{TokenRules, check_visible_token_settings};
 pub use user_listener::UserListener;

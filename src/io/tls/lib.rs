@@ -39,6 +39,7 @@ pub use client::ClientTls;
 pub use distinguished_name::{distinguished_name, subject_alternative_names};
 pub use error::TlsError;
 pub use listener::ListenerTls;
+pub use loaded::check_client_trust;
 pub use peer_wait::PeerWait;
 pub use reload::SharedConfig;
 pub use server::{ServerTls, check_default_trust};

@@ -109,10 +109,32 @@ fn read_trusted(settings: &Settings<'_>, roles: Roles) -> Result<Vec<Certificate
     if let Some(trusted) = stores::trusted(settings)? {
         return Ok(trusted);
     }
-    let trusted = stores::trusted_by_default(settings, &JavaProperties::of_process())?;
-    if verifies_clients {
-        let warning = "ssl.client.auth has no trust store, so every CA of the default trust store can admit clients";
-        stores::warn_once(format!("{}: {warning}", settings.owner()));
+    // Only a stored dynamic config gets past this check at startup. Failing here would keep the listener's previous
+    // settings, which may ask for no certificate at all.
+    if roles.serves
+        && let Err(error) = check_client_trust(settings.config, settings.listener)
+    {
+        stores::warn_once(error.to_string());
     }
-    Ok(trusted)
+    stores::trusted_by_default(settings, &JavaProperties::of_process())
+}
+
+/// Checks that a listener which asks for client certificates does not trust the CAs of the operating system by default.
+/// Anybody can get a certificate from those.
+///
+/// # Errors
+/// Neither the listener's settings nor `javax.net.ssl.trustStore` name a trust store.
+pub fn check_client_trust(config: &NodeConfig, listener: &str) -> Result<(), TlsError> {
+    let settings = Settings { config, listener };
+    let has_store = settings.text("ssl.truststore.location").is_some()
+        || settings.text("ssl.truststore.certificates").is_some()
+        || JavaProperties::of_process().get(stores::JAVA_TRUST_STORE).is_some();
+    if has_store || settings.client_auth() == "none" {
+        return Ok(());
+    }
+    let own = format!("listener.name.{}.ssl.truststore", listener.to_lowercase());
+    Err(settings.invalid(&format!(
+        "ssl.client.auth has no trust store, so every public CA could admit clients: write {own}.type=PEM and \
+         {own}.location=FILE, where FILE has the certificates of your clients' CAs"
+    )))
 }

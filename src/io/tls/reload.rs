@@ -124,6 +124,10 @@ impl Reloading {
         self.reload_if_changed();
         // Check the trust store even if the listener has `ssl.client.auth=none`: the console may use it too.
         stores::trusted(&settings)?;
+        // A stored config may fail this check already. That must not stand in the way of a new certificate.
+        if self.roles.serves && crate::check_client_trust(&self.config.load_full(), &self.listener).is_ok() {
+            crate::check_client_trust(proposed, &self.listener)?;
+        }
         let new = Stores::read(&Arc::new(proposed.clone()), &self.listener, self.roles)?;
         self.tried(&self.current.load_full().loaded.stores, new).map(drop)
     }

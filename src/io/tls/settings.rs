@@ -73,13 +73,7 @@ impl Settings<'_> {
 
     /// Returns the `ssl.client.auth` that applies.
     pub(crate) fn client_auth(&self) -> &str {
-        let value = match self.config.listeners.protocol(self.listener).has_sasl() {
-            // On SASL_SSL listeners, ignore `ssl.client.auth` unless it has the listener's prefix, as Kafka does
-            // (`ChannelBuilders.create`).
-            true => self.config.own_listener_value(self.listener, "ssl.client.auth").and_then(Value::as_str),
-            false => self.text("ssl.client.auth"),
-        };
-        value.unwrap_or("none")
+        self.config.client_auth(self.listener)
     }
 
     /// Returns true if host name verification is enabled.

@@ -16,6 +16,9 @@ use crate::TlsError;
 use crate::own_keys::{KeyEntry, OwnKeys};
 use crate::settings::{JavaProperties, SslSettings};
 
+/// The Java property that names the default trust store.
+pub(crate) const JAVA_TRUST_STORE: &str = "javax.net.ssl.trustStore";
+
 const WRONG_PASSWORD: &str = "it was tampered with, or the password is incorrect";
 
 /// Loads this node's private keys and their certificate chains; `None` if no key store is configured.
@@ -109,7 +112,7 @@ pub(crate) fn trusted_by_default(
     if settings.text("ssl.truststore.password").is_some() {
         return Err(settings.invalid("SSL trust store is not specified, but trust store password is specified."));
     }
-    if let Some(path) = java.get("javax.net.ssl.trustStore") {
+    if let Some(path) = java.get(JAVA_TRUST_STORE) {
         let password = java.get("javax.net.ssl.trustStorePassword").filter(|password| !password.is_empty());
         return checked(settings, path, certificates_of_store(&read(settings, path)?, password));
     }

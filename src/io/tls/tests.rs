@@ -93,6 +93,17 @@ fn invalid_configurations_are_rejected() {
     }
 }
 
+#[test]
+fn a_dynamic_config_cannot_ask_for_certificates_without_a_trust_store() {
+    let running = crate::reload::Reloading::shared(&config(&P12), "TLS", crate::loaded::Roles::SERVER).unwrap();
+    for client_auth in ["requested", "required"] {
+        let asks = ("ssl.client.auth", client_auth);
+        let error = running.validate(&config(&[P12[0], P12[1], asks]).load()).unwrap_err().to_string();
+        assert!(error.contains("listener.name.tls.ssl.truststore.location=FILE"), "{error}");
+        crate::check_client_trust(&config(&[asks, TRUST[0], TRUST[1]]).load(), "TLS").unwrap();
+    }
+}
+
 #[tokio::test]
 async fn certificates_are_required_and_verified() {
     let jks = [("ssl.truststore.location", "trust.jks"), TRUST[1]];

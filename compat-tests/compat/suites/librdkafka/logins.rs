@@ -52,6 +52,7 @@ fn oidc(harness: &Harness, name: &str) -> Result<String> {
     let layout = with_tokens(Layout { environment: server.environment(), ..Layout::default() })
         .with("listener.name.users.oauthbearer.sasl.server.callback.handler.class", VALIDATOR)
         .with("sasl.oauthbearer.jwks.endpoint.url", &server.keys_url())
+        .with("sasl.oauthbearer.allow.unverified.issuer", "true")
         .with("sasl.oauthbearer.expected.audience", AUDIENCE);
     let client = format!(
         "sasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.method=oidc\nsasl.oauthbearer.client.id=alice\n\

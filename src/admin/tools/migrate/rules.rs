@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use config::{Effect, Scope, Settings, preset};
+use config::{Effect, NodeConfig, Scope, Settings, preset};
 use metadata::MetadataVersion;
 use metadata::features::Feature;
 use sorting::Collect as _;
@@ -55,6 +55,42 @@ pub fn of_broker(settings: &Settings, startup_check: StartupCheck) -> Vec<(Sever
     found.extend(changes::of_reporters(settings));
     found.extend(of_tiered_storage(settings, startup_check));
     found
+}
+
+/// Finds a restriction that a broker's file states, and that would not be in force. `file` has the settings that the
+/// broker describes as static. The broker hides the values of secrets, and of the keys that it does not know.
+pub fn of_restrictions<'a>(file: impl Iterator<Item = (&'a str, Option<&'a str>)>) -> Option<(Severity, String)> {
+    let mut settings = Settings::new();
+    let mut hidden = Vec::new();
+    for (name, value) in file {
+        match value {
+            Some(value) => drop(settings.insert(name.to_owned(), value.to_owned())),
+            None => hidden.push(name),
+        }
+    }
+    // The other rules, or `--config`, report settings that are invalid.
+    let mut config = NodeConfig::from_settings(settings).ok()?;
+    for name in hidden {
+        // A switch such as `allow.unverified.issuer` takes no text. Assume that it is set in order to be on.
+        let with = |value: &str| {
+            let mut settings = config.settings().clone();
+            settings.insert(name.to_owned(), value.to_owned());
+            NodeConfig::from_settings(settings).ok()
+        };
+        if let Some(completed) = with(config::HIDDEN).or_else(|| with("true")) {
+            config = completed;
+        }
+    }
+    if let Err(error) = config.check_restrictions() {
+        return Some((Severity::Obstacle, error.to_string()));
+    }
+    if let Err(error) = channels::check_visible_token_settings(&config) {
+        return Some((Severity::Obstacle, error.to_string()));
+    }
+    // This is only a note, because a broker does not reveal its Java properties. `--config` decides it.
+    let error = config.listeners.all.iter().find_map(|it| tls::check_client_trust(&config, &it.name).err())?;
+    let unless = "Ottla will not start unless the file or -Djavax.net.ssl.trustStore names a trust store";
+    Some((Severity::Note, format!("{unless}: {error}")))
 }
 
 /// Judges a dynamic config of a broker by its name, because its value may be hidden.
@@ -184,6 +220,36 @@ mod tests {
             ));
             let found = shown(of_broker(&settings, |_| Ok(Vec::new())));
             assert_eq!(found.matches("Obstacle").count(), obstacles, "{prefix}: {found}");
+        }
+    }
+
+    #[test]
+    fn a_restriction_that_is_not_in_force_is_an_obstacle() {
+        let own = "listener.name.plaintext.oauthbearer.sasl";
+        let validator = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
+        let tls = "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:SSL";
+        let keys = format!(
+            "{} sasl.enabled.mechanisms=OAUTHBEARER sasl.oauthbearer.jwks.endpoint.url=file:keys {own}.jaas.config",
+            tls.replace("SSL", "SASL_SSL")
+        );
+        let signed = format!("{keys} {own}.server.callback.handler.class={validator}");
+        // A key without a value stands for one whose value is hidden.
+        for (text, expected) in [
+            ("authorizer.class".to_owned(), Some("authorizer.class.name=")),
+            (format!("{tls} ssl.client.auht"), Some("ssl.client.auth=required")),
+            (format!("{tls} some.plugin.key ssl.keystore.password"), None),
+            (format!("{tls} ssl.client.auth=required"), Some("will not start unless")),
+            (format!("{tls} ssl.client.auth=required ssl.truststore.certificates"), None),
+            (keys, Some(validator)),
+            (signed.clone(), Some("allow.unverified.issuer=true")),
+            (format!("{signed} {own}.oauthbearer.expected.issuer"), None),
+            (format!("{signed} {own}.oauthbearer.allow.unverified.issuer"), None),
+        ] {
+            let mut file = preset::single_node();
+            file.extend(pairs(&text));
+            let described = file.iter().map(|(name, value)| (&**name, Some(&**value).filter(|it| !it.is_empty())));
+            let found = shown(Vec::from_iter(of_restrictions(described)));
+            assert!(expected.map_or(found.is_empty(), |line| found.contains(line)), "{text}: {found}");
         }
     }
 

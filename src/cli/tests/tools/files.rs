@@ -7,7 +7,11 @@ async fn a_byte_order_mark_is_no_data_and_utf_16_is_refused() {
     let shell = Shell::start(&[]).await;
     shell.write("marked", "\u{feff}log.retention.ms=x\r\n");
     shell.ok("ottla produce t -f marked");
-    shell.fails("ottla check-config marked", "warning: marked: line 1: a byte-order mark hides log.retention.ms,");
+    for command in ["check-config", "serve -c", "migrate check -c"] {
+        shell.fails(&format!("ottla {command} marked"), "marked: line 1: a byte-order mark hides log.retention.ms,");
+    }
+    shell.ok("(echo '# Joined'; cat marked) > joined");
+    shell.fails("ottla check-config joined", "line 2: a byte-order mark hides log.retention.ms,");
     shell.fails(r"printf '\xef\xbb\xbf\r\n' | ottla user set alice", "the password is empty");
     assert!(shell.ok("echo client.id=é | ottla cluster id --command-config -").contains("line 1 is in UTF-8"));
     assert!(shell.ok("ottla cluster id --command-config /dev/null").contains("has no settings"));

@@ -21,8 +21,9 @@ const TOKEN: &str = "eyJhbGciOiJub25lIn0.eyJzdWIiOiJhIiwiZXhwIjo5OTk5OTk5OTk5fQ.
 
 fn with_keys(more: &str) -> Setup {
     let own = "listener.name.users.sasl.oauthbearer";
-    let setup =
-        Setup::new(&format!("{UNSIGNED}{own}.jwks.endpoint.url=file:keys\n{own}.expected.audience=kafka\n{more}"));
+    let setup = Setup::new(&format!(
+        "{UNSIGNED}{own}.jwks.endpoint.url=file:keys\n{own}.expected.audience=kafka\n{own}.expected.issuer=idp\n{more}"
+    ));
     setup.write("keys", KEYS);
     setup
 }
@@ -107,6 +108,20 @@ fn a_login_proxy_gets_no_metrics_from_a_shared_port() {
     for of_prometheus in ["", "Authorization: Bearer x\r\nX-Forwarded-For: 127.0.0.1\r\n"] {
         assert!(get(&setup, "/metrics", of_prometheus).starts_with("HTTP/1.0 200"), "{of_prometheus}");
     }
+}
+
+#[test]
+fn keys_in_strimzis_variables_leave_no_listener_with_unsigned_tokens() {
+    let check = |setup: &Setup| {
+        let mut command = setup.command(&["check-config", "server.properties"]);
+        let output = command.env("OAUTH_JWKS_ENDPOINT_URI", "file:keys").env("OAUTH_VALID_ISSUER_URI", "idp").output();
+        output.map(|output| (output.status.success(), String::from_utf8(output.stdout).unwrap())).unwrap()
+    };
+    let (is_valid, said) = check(&Setup::new(UNSIGNED));
+    assert!(!is_valid, "{said}");
+    let line = said.split_once(": write ").unwrap().1;
+    let (is_valid, said) = check(&Setup::new(&format!("{UNSIGNED}{line}")));
+    assert!(is_valid && !said.contains("unsigned"), "{said}");
 }
 
 #[test]

@@ -116,6 +116,8 @@ fn check_config_refuses_what_serve_refuses() {
     let without_login = |listener: &str| format!("{plain}listener.name.{listener}.plain.sasl.jaas.config={PLAIN};");
     for (settings, reason) in [
         ("authorizer.class.name=kafka.security.authorizer.AclAuthorizer".to_owned(), "AclAuthorizer"),
+        ("authorizer.class=x.StandardAuthorizer".to_owned(), "write authorizer.class.name="),
+        (protocols("SSL", "PLAINTEXT") + "ssl.client.auth=required", "plaintext.ssl.truststore.location=FILE"),
         ("replica.selector.class=com.example.Selector".to_owned(), "com.example.Selector"),
         ("ottla.metrics.naming=prometheus".to_owned(), "prometheus is unknown"),
         (protocols("SSL", "PLAINTEXT"), "there is no ssl.keystore.location"),

@@ -112,6 +112,7 @@ async fn keys_are_fetched_at_the_start_and_outlive_their_server() {
         ("listener.security.protocol.map".into(), "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT".into()),
         ("sasl.enabled.mechanisms".into(), "OAUTHBEARER".into()),
         ("sasl.oauthbearer.jwks.endpoint.url".into(), url),
+        ("sasl.oauthbearer.allow.unverified.issuer".into(), "true".into()),
         (format!("{own}.jaas.config"), "x.OAuthBearerLoginModule required;".into()),
         (format!("{own}.server.callback.handler.class"), handler.into()),
     ]);

@@ -15,13 +15,14 @@ use tracing::warn;
 
 use crate::metrics;
 
-/// Checks what [`NodeConfig`] cannot check itself: plug-ins, key stores, keytabs, logins and the remote store. Opens no
-/// socket and no log directory.
+/// Checks what a valid [`NodeConfig`] may still get wrong: restrictions, plug-ins, key stores, keytabs, logins and the
+/// remote store. Opens no socket and no log directory.
 ///
 /// # Errors
 /// A node would not start with this configuration.
 pub fn check_config(config: &NodeConfig) -> BoxFuture<'_, anyhow::Result<()>> {
     Box::pin(async move {
+        config.check_restrictions()?;
         replica_selector::check(config)?;
         metrics::naming(config)?;
         RemoteStore::check(config)?;
@@ -40,6 +41,7 @@ pub fn check_config(config: &NodeConfig) -> BoxFuture<'_, anyhow::Result<()>> {
                     }
                     warn!("listener {}: {error}; this listener takes no principals from certificates", listener.name);
                 }
+                tls::check_client_trust(config, &listener.name)?;
                 ServerTls::new(&shared, &listener.name)?;
             }
         }
