@@ -1,4 +1,5 @@
-//! The `ottla` program. Exit codes: 0 success, 1 failure, 2 invalid arguments or configuration.
+//! The `ottla` program. Exit codes: 0 success, 1 failure, 2 invalid arguments or configuration, 129 a node that
+//! SIGHUP has stopped.
 
 #[cfg(target_os = "linux")]
 mod allocator;
@@ -28,11 +29,15 @@ use args::{Args, Command};
 const FAILED: u8 = 1;
 /// The exit code for invalid arguments or an invalid configuration.
 const INVALID_USAGE: u8 = 2;
+/// The exit code of a node that SIGHUP has stopped, as in Kafka. It is not 0, so that a supervisor restarts the node.
+const HUNG_UP: u8 = 129;
 
 /// An error that ends the program.
 enum Failure {
     Failed(anyhow::Error),
     InvalidUsage(anyhow::Error),
+    /// SIGHUP has stopped the node cleanly.
+    HungUp,
 }
 
 impl From<anyhow::Error> for Failure {
@@ -112,6 +117,7 @@ fn main() -> ExitCode {
             tracing::error!("{error:#}");
             ExitCode::from(INVALID_USAGE)
         }
+        Err(Failure::HungUp) => ExitCode::from(HUNG_UP),
     }
 }
 

@@ -1,4 +1,4 @@
-//! `ottla` and `ottla serve`: run a node until SIGTERM or Ctrl-C.
+//! `ottla` and `ottla serve`: run a node until SIGTERM, SIGHUP or Ctrl-C.
 
 use std::io::Write as _;
 use std::net::Ipv4Addr;
@@ -10,7 +10,7 @@ use anyhow::{Context, anyhow};
 use config::{Hint, NodeConfig, Scope, Settings, preset};
 use console::Console;
 use host::environment::ProcessEnvironment;
-use host::signals::Stop;
+use host::signals::{HANGUP, Stop};
 
 use crate::container::{self, Apply};
 use crate::{Failure, jaas_file};
@@ -36,8 +36,8 @@ pub fn serve(file: Option<&Path>, overrides: &[String], announce_as_kafka: bool)
     })
 }
 
-/// Runs the node until SIGTERM or Ctrl-C, then stops it cleanly. `on_ready` is called once the node is ready for
-/// clients and `apply` has finished.
+/// Runs the node until SIGTERM, SIGHUP or Ctrl-C, then stops it cleanly. `on_ready` is called once the node is ready
+/// for clients and `apply` has finished.
 pub fn run(config: NodeConfig, apply: Option<Apply>, on_ready: impl FnOnce()) -> Result<(), Failure> {
     let started = host::clock::monotonic();
     for (key, hint) in config.unknown_keys() {
@@ -60,7 +60,7 @@ pub fn run(config: NodeConfig, apply: Option<Apply>, on_ready: impl FnOnce()) ->
     let runtime =
         host::task::NodeRuntime::new(config.log_dirs.len(), max_workers).context("the runtime cannot be started")?;
     runtime.block_on(async {
-        let mut stop = Stop::listen().context("signal handlers cannot be installed")?;
+        let mut stop = Stop::listen_with_hangup().context("signal handlers cannot be installed")?;
         let mut node = start(config).await?;
         if has_console {
             match node.user_listener() {
@@ -88,18 +88,23 @@ pub fn run(config: NodeConfig, apply: Option<Apply>, on_ready: impl FnOnce()) ->
         };
         let served = tokio::select! {
             biased;
-            served = serving => served,
+            served = serving => served.map_err(Failure::Failed),
             reason = node.failed() => return Err(anyhow!(reason).into()),
             signal = stop.requested() => {
                 tracing::info!("{signal}: stopping");
                 host::service::notify("STOPPING=1");
-                Ok(())
+                if signal == HANGUP { Err(Failure::HungUp) } else { Ok(()) }
             }
         };
+        // SIGHUP does not cut the stop short: a terminal that closes may send it twice.
+        let second_signal = async { while stop.requested().await == HANGUP {} };
         tokio::select! {
             biased;
-            outcome = node.stop() => Ok(served.and(outcome)?),
-            _ = stop.requested() => Err(anyhow!("stopped by a second signal before all logs were closed; the next start recovers them").into()),
+            outcome = node.stop() => match served {
+                Ok(()) | Err(Failure::HungUp) => outcome.map_err(Failure::Failed).and(served),
+                Err(failure) => Err(failure),
+            },
+            () = second_signal => Err(anyhow!("stopped by a second signal before all logs were closed; the next start recovers them").into()),
         }
     })
 }
@@ -108,7 +113,7 @@ pub fn run(config: NodeConfig, apply: Option<Apply>, on_ready: impl FnOnce()) ->
 async fn start(config: NodeConfig) -> anyhow::Result<broker::Running> {
     // Use a separate signal subscription, so that the caller receives the signal too. The caller stops the node if
     // startup finishes within the grace period.
-    let mut stop = Stop::listen().context("signal handlers cannot be installed")?;
+    let mut stop = Stop::listen_with_hangup().context("signal handlers cannot be installed")?;
     let mut starting = broker::Running::start(config);
     let signal = tokio::select! {
         biased;
@@ -160,7 +165,10 @@ pub fn check(settings: Settings) -> Result<Vec<String>, String> {
         runtime.block_on(broker::check_config(&config))?;
         Ok([broker::login_warnings(&config), broker::certificate_warnings(config)?].concat())
     });
-    checked.map_err(|(Failure::Failed(error) | Failure::InvalidUsage(error))| format!("{error:#}"))
+    checked.map_err(|failure| match failure {
+        Failure::Failed(error) | Failure::InvalidUsage(error) => format!("{error:#}"),
+        Failure::HungUp => format!("stopped by {HANGUP}"),
+    })
 }
 
 fn announce(node: &broker::Running, after_ms: u64) {

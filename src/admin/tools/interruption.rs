@@ -8,7 +8,7 @@ use std::io::{IsTerminal as _, stderr};
 use std::os::unix::process::CommandExt as _;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
-use host::signals::{Kind, Stop};
+use host::signals::{Kind, Stop, is_ignored};
 use tokio::sync::mpsc;
 
 use crate::changes::Changes;
@@ -53,7 +53,7 @@ pub fn is_command_line() -> bool {
 /// # Errors
 /// The signal handlers cannot be installed.
 pub fn watch(as_json: bool) -> Result<(), ToolError> {
-    let ignored = ignored_signals();
+    let ignored = Vec::from_iter([Kind::INT, Kind::TERM].into_iter().filter(|it| is_ignored(*it) == Some(true)));
     let mut stop =
         Stop::listen().map_err(|error| ToolError::Usage(format!("cannot install signal handlers: {error}")))?;
     STATE.get_or_init(Mutex::default);
@@ -63,7 +63,7 @@ pub fn watch(as_json: bool) -> Result<(), ToolError> {
             let Some(mut state) = state() else { return };
             if state.handler.as_ref().is_some_and(|handler| handler.send(signal).is_ok()) {
                 state.passed_on = Some(signal);
-            } else if ignored & (1 << (number(signal) - 1)) == 0 {
+            } else if !ignored.contains(&kind(signal)) {
                 // Keep holding the lock, so that the command cannot go on and print a second result.
                 print(std::mem::take(&mut state.progress), signal, as_json);
                 end_by(signal);
@@ -155,20 +155,13 @@ pub fn end_if_signalled() {
 /// Kills the process with `signal`. An exit code is not enough: after Ctrl-C, a shell leaves a loop only if the command
 /// was killed by the signal.
 fn end_by(signal: &str) -> ! {
+    let number = kind(signal).as_raw();
     // This process catches the signal, so it must restore the default action before it can die of it. Without unsafe
     // code, only `exec` does that: become a shell that kills itself. `exec` returns only if the shell cannot be run.
-    let _ = std::process::Command::new("/bin/sh").args(["-c", &format!("kill -{} $$", number(signal))]).exec();
-    std::process::exit(128 + number(signal))
+    let _ = std::process::Command::new("/bin/sh").args(["-c", &format!("kill -{number} $$")]).exec();
+    std::process::exit(128 + number)
 }
 
-fn number(signal: &str) -> i32 {
-    if signal == "SIGINT" { Kind::INT.as_raw() } else { Kind::TERM.as_raw() }
-}
-
-/// Returns a bit mask of the signals that this process inherited as ignored. For example, a script's background jobs
-/// ignore Ctrl-C. Only Linux reports this; elsewhere the result is 0.
-fn ignored_signals() -> u64 {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0)
+fn kind(signal: &str) -> Kind {
+    if signal == "SIGINT" { Kind::INT } else { Kind::TERM }
 }

@@ -12,6 +12,8 @@ mod directories;
 mod dropped;
 mod files;
 mod groups;
+#[cfg(target_os = "linux")]
+mod hangups;
 mod interruptions;
 mod json;
 mod logins;
