@@ -238,7 +238,7 @@ pub(crate) fn fencing_of(broker: &RegisterBrokerRecord) -> Record {
     BrokerRegistrationChangeRecord { fenced: 1, ..change_of(broker) }.into()
 }
 
-fn change_of(broker: &RegisterBrokerRecord) -> BrokerRegistrationChangeRecord {
+pub(crate) fn change_of(broker: &RegisterBrokerRecord) -> BrokerRegistrationChangeRecord {
     let (broker_id, broker_epoch) = (broker.broker_id, broker.broker_epoch);
     BrokerRegistrationChangeRecord { broker_id, broker_epoch, ..Default::default() }
 }

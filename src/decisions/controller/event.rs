@@ -48,6 +48,9 @@ pub enum Event {
     /// A broker's *doubts*: its report of replicas that may lack committed records. Submit this event before the
     /// heartbeat that carried the doubts.
     Doubts(Doubts),
+    /// A leader's report of the partitions that it is ready to hand over. Submit this event before the heartbeat that
+    /// carried the report. The reply is [`crate::Reply::Handovers`].
+    Drained(crate::DrainedPartitions),
     /// Asks which replicas the controller adds to internal topics. This event changes nothing.
     DescribeReplicaHealing,
     /// Changes a mirror or its topics.
@@ -89,6 +92,10 @@ pub enum Event {
     Limited(LimitedClient, Box<Event>),
     /// A client's request that is audited: the reply also lists the changes that the request has made.
     Audited(Box<Event>),
+    /// A request that may replace running leaders, and that is carried out only if their followers have all acknowledged
+    /// records. After [`crate::Reply::AwaitsHandovers`], submit it again. Once [`model::HANDOVER_WAIT_MS`] have passed,
+    /// submit the inner event instead.
+    Planned(Box<Event>),
     /// AllocateProducerIds: a broker needs a block of producer ids (KIP-730).
     AllocateProducerIds(AllocateProducerIds),
     /// Runs the periodic tasks, such as expiring broker sessions and electing preferred leaders. The reply contains the

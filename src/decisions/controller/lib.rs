@@ -33,6 +33,7 @@ mod elections;
 mod eligible_leader_replicas;
 mod event;
 mod features;
+mod handovers;
 mod invariants;
 mod isr;
 mod liveness;
@@ -72,6 +73,7 @@ pub use default_replicas::await_brokers_record;
 pub use delegation_tokens::{ChangeDelegationToken, CreateDelegationToken};
 pub use event::*;
 pub use features::invalid_feature_update;
+pub use handovers::{Announced, DrainedPartitions, HANDOVER_CHECK_MS};
 pub use liveness::{BrokerUnreachable, Evidence, SilentBroker};
 pub use mirrors::{ChangeMirror, MIRRORS_FEATURE};
 pub use model::ApiError;
@@ -99,6 +101,7 @@ pub struct Controller {
     config: ControllerConfig,
     effective_config: effective_config::EffectiveConfig,
     sessions: sessions::BrokerSessions,
+    handovers: handovers::Handovers,
     periodic: periodic_tasks::PeriodicTasks,
     partition_quota: partition_quota::PartitionQuota,
     reports: recovery::Reports,
@@ -117,6 +120,7 @@ impl Controller {
             config,
             effective_config,
             sessions,
+            handovers: handovers::Handovers::default(),
             periodic,
             partition_quota,
             reports,
@@ -128,6 +132,7 @@ impl Controller {
     /// Resets the broker sessions and the periodic task timers. Called when this node becomes the active controller.
     pub fn become_active(&mut self) {
         self.sessions.clear();
+        self.handovers = handovers::Handovers::default();
         (self.periodic, self.reports, self.missing_replicas) = Default::default();
     }
 }
@@ -195,6 +200,7 @@ impl Controller {
             Event::SilentBrokers(silent) => self.silent_brokers(image, at, &silent),
             Event::BrokerReport(report) => self.broker_report(image, at, report),
             Event::Doubts(doubts) => self.rule_on_doubts(image, doubts),
+            Event::Drained(report) => self.note_drained(image, at, &report),
             Event::DescribeReplicaHealing => Decision::reply(self.describe_replica_healing(image)),
             Event::ChangeMirror(request) => self.change_mirror(image, request),
             Event::FenceBroker(broker) => self.fence_broker(image, broker),
@@ -216,6 +222,7 @@ impl Controller {
             Event::AlterClientQuotas(request) => client_quotas::alter_client_quotas(image, request),
             Event::Limited(client, event) => self.decide_limited(image, at, client, *event),
             Event::Audited(event) => self.decide_audited(image, at, *event),
+            Event::Planned(event) => self.decide_planned(image, at, *event),
             Event::Tick => self.tick(image, at),
         }
     }

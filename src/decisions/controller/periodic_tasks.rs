@@ -3,14 +3,14 @@
 
 use machine::EventContext;
 use metadata::Image;
-use model::{NodeId, Timestamp};
+use model::{HANDOVER_WAIT_MS, NodeId, Timestamp};
 
 use crate::configs::respelled_configs;
 use crate::default_replicas::end_of_wait;
 use crate::delegation_tokens::expired_tokens;
 use crate::draft::Draft;
 use crate::sessions::Elapsed;
-use crate::{Controller, Decision, Reply};
+use crate::{Controller, Decision, HANDOVER_CHECK_MS, Reply};
 
 /// The maximum number of configs that one tick rewrites into a form that Apache Kafka can read.
 const MAX_RESPELLED: usize = 100;
@@ -19,6 +19,8 @@ const MAX_RESPELLED: usize = 100;
 #[derive(Default)]
 pub(crate) struct PeriodicTasks {
     next_leader_balance: Option<Elapsed>,
+    /// The time since which the preferred leader elections that are due have waited for their leaders to be drained.
+    balance_waits_since: Option<Elapsed>,
     next_unclean_election: Option<Elapsed>,
     next_token_expiration: Option<Elapsed>,
     /// True once a tick has found no config that Apache Kafka cannot read.
@@ -37,7 +39,7 @@ impl Controller {
         draft.next_step().1.extend(end_of_wait(image, at.wall, now));
         let delays_ms = [
             self.sessions.check_interval_ms(),
-            self.balance_leaders_if_due(&mut draft, now) - now,
+            self.balance_leaders_if_due(&mut draft, now, at) - now,
             self.elect_unclean_leaders_if_due(&mut draft, now) - now,
             self.expire_tokens_if_due(&mut draft, now, at.wall) - now,
         ];
@@ -66,7 +68,7 @@ impl Controller {
 
     /// Runs the preferred leader election if it is due, and returns the time of the next one.
     /// `leader.imbalance.per.broker.percentage` has no effect, as in KRaft controllers of Apache Kafka.
-    fn balance_leaders_if_due(&mut self, draft: &mut Draft, now: Elapsed) -> Elapsed {
+    fn balance_leaders_if_due(&mut self, draft: &mut Draft, now: Elapsed, at: EventContext) -> Elapsed {
         let settings = &self.config.node.replication;
         if !settings.auto_leader_rebalance_enable {
             return Elapsed::MAX;
@@ -77,8 +79,18 @@ impl Controller {
             return due;
         }
         let (image, records) = draft.next_step();
-        let more = self.balance_leaders(image, records);
-        *self.periodic.next_leader_balance.insert(if more { now } else { now.saturating_add(interval) })
+        let mut elections = Vec::new();
+        let more = self.balance_leaders(image, &mut elections);
+        let undrained = self.take_undrained(image, at, &mut elections, records);
+        let waits_since = self.periodic.balance_waits_since.take().unwrap_or(now);
+        if undrained > 0 && now - waits_since < HANDOVER_WAIT_MS {
+            self.periodic.balance_waits_since = Some(waits_since);
+            return *self.periodic.next_leader_balance.insert(now + HANDOVER_CHECK_MS);
+        }
+        // The elections of leaders that are still not drained are put off.
+        let goes_on = more && !elections.is_empty();
+        records.extend(elections);
+        *self.periodic.next_leader_balance.insert(if goes_on { now } else { now.saturating_add(interval) })
     }
 
     fn elect_unclean_leaders_if_due(&mut self, draft: &mut Draft, now: Elapsed) -> Elapsed {

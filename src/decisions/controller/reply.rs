@@ -92,6 +92,15 @@ pub enum Reply {
     },
     /// The controller's decisions on the replicas that a broker has reported as possibly lacking committed records.
     Rulings(crate::Rulings),
+    /// A planned request was not carried out, because the followers of a leader may still lack acknowledged records.
+    AwaitsHandovers,
+    /// The changes of leaders that a broker must prepare for.
+    Handovers {
+        /// The changes.
+        announced: crate::Announced,
+        /// The last metadata offset. The metadata up to there shows the outcome of all earlier announcements.
+        metadata_offset: model::Offset,
+    },
     /// The topics that could not be changed.
     ChangeMirror(Result<mirroring::Changed, mirroring::Refusal>),
 }

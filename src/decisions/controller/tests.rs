@@ -12,6 +12,7 @@ mod eligible_leader_replicas;
 mod error_messages;
 mod features;
 mod golden;
+mod handovers;
 mod isr;
 mod kit;
 mod message_budget;

@@ -29,7 +29,7 @@ use host::troubles::Trouble;
 use metadata::{Image, MetadataVersion};
 use model::{ErrorCode, Offset};
 use quorum::LastingWait;
-use replicas::{Contacts, DoubtedReplicas, Healing, MetadataCache};
+use replicas::{Contacts, DoubtedReplicas, Healing, MetadataCache, PlannedHandovers};
 use storage::manager::LogManager;
 use tokio::sync::{Notify, watch};
 use tracing::{info, warn};
@@ -40,8 +40,8 @@ pub use registration::{BrokerRegistration, register, register_as_unclean};
 pub use replacement::Replacement;
 pub use restarted_peers::RestartedPeers;
 
-/// The shorter heartbeat interval. It applies after a failed heartbeat, and while the broker is waiting to be unfenced
-/// or to shut down.
+/// The shorter heartbeat interval. It applies after a failed heartbeat, and while the broker is waiting to be
+/// unfenced, to shut down or to hand over a leadership.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// The heartbeat interval while some other broker has not reached this broker yet.
 const AWAIT_PEERS_INTERVAL: Duration = Duration::from_millis(100);
@@ -179,6 +179,7 @@ impl BrokerLifecycle {
         interval: Duration,
         report: impl FnOnce() -> BrokerHeartbeatRequest + Send,
         obey: impl FnOnce(&Doubts, Rulings) + Send,
+        prepare: impl FnOnce(&own_fields::PlannedHandovers) + Send,
     ) -> anyhow::Result<Duration> {
         let ready = self.ready.load(Ordering::Acquire);
         let report = report();
@@ -203,6 +204,9 @@ impl BrokerLifecycle {
         if let Some(doubts) = doubts {
             obey(&doubts, rulings.unwrap_or_default());
         }
+        if let Some(handovers) = own_fields::get_tag(&response.unknown_tags) {
+            prepare(&handovers);
+        }
         let response =
             HeartbeatResponse { fenced: response.is_fenced, should_shut_down: response.should_shut_down, hears_doubts };
         let _ = self.response.send_replace(Some(response));
@@ -226,6 +230,7 @@ pub struct HeartbeatSender {
     pub healing: Arc<Healing>,
     pub doubts: Arc<DoubtedReplicas>,
     pub contacts: Arc<Contacts>,
+    pub handovers: Arc<PlannedHandovers>,
     pub peers: Arc<RestartedPeers>,
 }
 
@@ -272,7 +277,8 @@ impl HeartbeatSender {
             let interval =
                 Duration::from_millis(self.metadata.config().kraft.broker_heartbeat_interval_ms.max(1) as u64);
             let obey = |sent: &Doubts, rulings| self.doubts.obey(sent, rulings);
-            let heartbeat = self.lifecycle.heartbeat(&*self.controllers, interval, || self.report(), obey);
+            let prepare = |handovers: &own_fields::PlannedHandovers| self.handovers.note_response(handovers);
+            let heartbeat = self.lifecycle.heartbeat(&*self.controllers, interval, || self.report(), obey, prepare);
             let result = host::task::timeout(interval.max(Duration::from_secs(1)), heartbeat).await;
             let result = result.unwrap_or_else(|_| Err(anyhow::anyhow!("the controller did not respond in time")));
             let delay = match result {
@@ -281,7 +287,7 @@ impl HeartbeatSender {
                         info!("the controller accepts heartbeats from this broker again");
                     }
                     (reported_offline, unreported_since, failing) = (offline, None, None);
-                    delay
+                    if self.handovers.are_announced() { delay.min(RETRY_INTERVAL) } else { delay }
                 }
                 Err(error) => {
                     Trouble::Controller.keep(&mut failing, "heartbeats", format_args!("{error:#}"));
@@ -331,6 +337,7 @@ impl HeartbeatSender {
             own_fields::insert_tag(&mut unknown_tags, &doubts);
         }
         own_fields::insert_tag(&mut unknown_tags, &self.peers.unreached(&published.image));
+        own_fields::insert_tag(&mut unknown_tags, &self.handovers.report());
         BrokerHeartbeatRequest {
             broker_id: self.metadata.id(),
             broker_epoch: self.metadata.epoch(),

@@ -4,6 +4,7 @@
 mod apis;
 mod audit;
 mod handlers;
+mod handovers;
 mod observers;
 mod partition_quota;
 mod service;

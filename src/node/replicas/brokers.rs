@@ -12,6 +12,7 @@ use replication::leader::BrokerView;
 use sorting::Collect as _;
 
 use crate::contacts::Contacts;
+use crate::shutdown::Shutdown;
 
 /// Epoch and fencing state of every registered broker, shared by all partitions of this broker.
 #[derive(Default)]
@@ -19,6 +20,8 @@ pub struct Brokers {
     registered: ArcSwap<BTreeMap<NodeId, Registered>>,
     /// What this broker knows of its contact with the other nodes.
     pub contacts: Arc<Contacts>,
+    /// Whether this broker is stopping.
+    pub shutdown: Arc<Shutdown>,
 }
 
 #[derive(PartialEq, Eq)]

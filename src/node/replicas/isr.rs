@@ -1,5 +1,8 @@
 //! Sends ISR changes to the controller for the partitions that this broker leads (`AlterPartitionManager`). Changes
 //! that arrive while an AlterPartition request is in flight are batched into the next request.
+//!
+//! A leader that is about to be replaced delays a change that adds a follower, until its successor would have all
+//! acknowledged records (`planned_handovers.rs`).
 
 #[cfg(test)]
 mod tests;
@@ -9,12 +12,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use host::clock::{Instant, monotonic};
 use host::sync::Mutex;
 use host::task::{Essential, Worker};
 use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
 use kafka_protocol::messages::alter_partition_response::PartitionData as AlteredPartition;
 use kafka_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse, BrokerId};
-use model::{ErrorCode, LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, TopicId};
+use model::{ErrorCode, HANDOVER_WAIT_MS, LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, TopicId};
 use replication::leader::{FollowerFetch, IsrChange, IsrChangeResult};
 use tokio::sync::Notify;
 
@@ -23,6 +27,7 @@ use crate::metadata_cache::MetadataCache;
 use crate::metrics::ReplicaMetrics;
 use crate::partition::Partition;
 use crate::partitions::Partitions;
+use crate::planned_handovers::DRAIN_CHECK;
 
 /// Proposes ISR changes, and applies the controller's responses to the partitions.
 pub struct IsrManager {
@@ -31,6 +36,8 @@ pub struct IsrManager {
     controller: Arc<dyn ControllerLink>,
     metrics: Arc<ReplicaMetrics>,
     unsent: Mutex<Vec<UnsentIsrChange>>,
+    /// The changes that wait for the followers, each with the time at which it is sent anyway.
+    delayed: Mutex<Vec<(Instant, UnsentIsrChange)>>,
     arrived: Notify,
 }
 
@@ -43,7 +50,8 @@ impl IsrManager {
         controller: Arc<dyn ControllerLink>,
         metrics: Arc<ReplicaMetrics>,
     ) -> Self {
-        Self { metadata, partitions, controller, metrics, unsent: Mutex::default(), arrived: Notify::new() }
+        let (unsent, delayed) = Default::default();
+        Self { metadata, partitions, controller, metrics, unsent, delayed, arrived: Notify::new() }
     }
 
     /// Starts the task that sends ISR changes and shrinks ISRs.
@@ -76,12 +84,38 @@ impl IsrManager {
 
     /// Adds a change to the next AlterPartition request.
     pub fn add(&self, partition: &Partition, change: IsrChange) {
-        self.unsent.lock().push((partition.topic_id, partition.id.partition, change));
+        let unsent = (partition.topic_id, partition.id.partition, change);
+        if partition.must_delay_isr_change() {
+            self.delayed.lock().push((monotonic().plus_ms(HANDOVER_WAIT_MS.unsigned_abs()), unsent));
+        } else {
+            self.unsent.lock().push(unsent);
+        }
         self.arrived.notify_one();
+    }
+
+    /// Adds the delayed changes that need not wait any longer to the next request.
+    fn end_delays(&self) {
+        let delayed = std::mem::take(&mut *self.delayed.lock());
+        for (deadline, unsent @ (topic, index, _)) in &delayed {
+            let Some(partition) = self.partitions.get(*topic, *index) else { continue };
+            if partition.must_delay_isr_change() {
+                if monotonic() < *deadline {
+                    self.delayed.lock().push((*deadline, unsent.clone()));
+                    continue;
+                }
+                tracing::warn!(
+                    partition = %partition.id,
+                    "a change of the ISR that may replace this leader goes ahead after {HANDOVER_WAIT_MS} ms, although \
+                     followers lack records that may have been acknowledged with acks=1"
+                );
+            }
+            self.unsent.lock().push(unsent.clone());
+        }
     }
 
     async fn next(&self) -> Vec<UnsentIsrChange> {
         loop {
+            self.end_delays();
             let unsent: Vec<_> = {
                 let mut all = self.unsent.lock();
                 let rest = if all.len() > MAX_PARTITIONS { all.split_off(MAX_PARTITIONS) } else { Vec::new() };
@@ -90,7 +124,12 @@ impl IsrManager {
             if !unsent.is_empty() {
                 return unsent;
             }
-            self.arrived.notified().await;
+            let has_delayed = !self.delayed.lock().is_empty();
+            if has_delayed {
+                let _ = host::task::timeout(DRAIN_CHECK, self.arrived.notified()).await;
+            } else {
+                self.arrived.notified().await;
+            }
         }
     }
 

@@ -34,6 +34,7 @@ use crate::metadata_cache::MetadataCache;
 use crate::metrics::ReplicaMetrics;
 use crate::other_replicas::OtherReplicas;
 use crate::partitions::Partitions;
+use crate::planned_handovers::PlannedHandovers;
 use crate::read::Reads;
 use crate::read::remote::RemoteReads;
 use crate::remote::RemoteLogManager;
@@ -75,6 +76,8 @@ pub struct ReplicaManager {
     pub metrics: Arc<ReplicaMetrics>,
     /// Whether other brokers need this one while it shuts down.
     pub shutdown: Arc<Shutdown>,
+    /// The leaderships that are about to move in a planned change.
+    pub planned_handovers: Arc<PlannedHandovers>,
     log_errands: Arc<LogErrands>,
     /// The replicas whose leadership this broker has given up because their logs could not be opened yet. To give up a
     /// leadership, the broker tells the controller that the replica is in a lost log directory. An entry stays here
@@ -108,7 +111,8 @@ impl ReplicaManager {
         );
         let doubts =
             Arc::new(DoubtedReplicas::new(metadata.clone(), logs.clone(), partitions.clone(), controller.clone()));
-        let shutdown = Arc::<Shutdown>::default();
+        let brokers = Arc::<Brokers>::default();
+        let shutdown = brokers.shutdown.clone();
         let fetchers = Fetchers::new(LocalReplicas {
             metadata: metadata.clone(),
             logs: logs.clone(),
@@ -134,6 +138,7 @@ impl ReplicaManager {
         Self {
             log_errands: Arc::new(LogErrands::new(logs.clone())),
             given_up_unopened: Mutex::default(),
+            planned_handovers: Arc::new(PlannedHandovers::new(metadata.clone(), partitions.clone())),
             reads: Reads { partitions: partitions.clone(), remote: remote_reads, throttles: throttles.clone() },
             healing: Arc::new(healing),
             waiting: Arc::new(WaitingReplicas::new(metadata.clone(), logs.clone(), partitions.clone(), others.clone())),
@@ -150,7 +155,7 @@ impl ReplicaManager {
             throttles,
             metrics,
             shutdown,
-            brokers: Arc::default(),
+            brokers,
         }
     }
 

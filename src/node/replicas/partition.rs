@@ -13,6 +13,7 @@ mod rest;
 mod role_lock;
 mod space;
 mod standing;
+mod successor;
 mod syncs;
 #[cfg(test)]
 mod tests;
@@ -91,6 +92,7 @@ pub struct Partition {
     pub(crate) health: Mutex<health::Health>,
     /// True while this replica is being added by a reassignment of the kind that the controller begins by itself.
     pub(crate) is_being_added: AtomicBool,
+    pub(crate) planned_change: successor::PlannedChange,
     /// Held by a fetcher while it changes the log. The value counts how often the partition was assigned to a fetcher,
     /// so that work from an earlier assignment can be recognized as outdated.
     pub(crate) fetching: Mutex<u64>,
@@ -156,6 +158,7 @@ impl Partition {
             was_last_leader: AtomicBool::new(false),
             health: Mutex::default(),
             is_being_added: AtomicBool::new(false),
+            planned_change: successor::PlannedChange::default(),
             fetching: Mutex::default(),
             altering: Mutex::default(),
             membership: Mutex::default(),

@@ -18,12 +18,13 @@ const LATE_MS: u64 = 1_500;
 #[derive(Default)]
 pub struct Shutdown {
     has_begun: AtomicBool,
+    is_closing: AtomicBool,
     /// The last sign, since the shutdown began, that a broker which is not stopping needs this one.
     needed_at: Mutex<Option<Instant>>,
 }
 
 impl Shutdown {
-    /// Notes that this broker is stopping.
+    /// Notes that this broker is stopping. From now on it answers acks=1 only when the ISR has the record.
     pub fn begin(&self) {
         self.has_begun.store(true, Relaxed);
     }
@@ -31,6 +32,15 @@ impl Shutdown {
     /// Returns true once this broker is stopping.
     pub fn has_begun(&self) -> bool {
         self.has_begun.load(Relaxed)
+    }
+
+    /// Notes that the controlled shutdown is over, and that the listeners are about to close.
+    pub fn close(&self) {
+        self.is_closing.store(true, Relaxed);
+    }
+
+    pub(crate) fn is_closing(&self) -> bool {
+        self.is_closing.load(Relaxed)
     }
 
     /// Notes that another broker still needs this one, unless `fields` say that the other broker is stopping too.

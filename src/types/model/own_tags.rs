@@ -53,6 +53,7 @@ own_tags! {
     CONFIRMED_QUORUM = 0x4fd0, "DescribeQuorum request: a majority must confirm the high watermark.";
     COMPACTED_TAIL = 0x4fd8, "A partition in a Fetch response: compaction has removed the end of the diverging epoch.";
     STOPPING_BROKER = 0x4fe4, "Fetch between brokers: the sender is shutting down.";
+    PLANNED_HANDOVERS = 0x4fe5, "BrokerHeartbeat: the partitions whose leadership is about to move.";
     IDENTITY_CHECK = 0x4fe8, "ApiVersions: a controller compares the cluster and node ids with its own.";
     UNREACHED_BROKERS = 0x4fe9, "BrokerHeartbeat request: the brokers that the sender has yet to reach.";
     AWAITS_PEERS = 0x4fea, "BrokerHeartbeat response: another broker has yet to reach this one.";

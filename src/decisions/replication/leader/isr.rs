@@ -112,6 +112,11 @@ impl Leader {
         }
     }
 
+    /// Returns true while a change that adds a follower to the ISR is pending.
+    pub fn is_expanding(&self) -> bool {
+        self.pending.as_ref().is_some_and(|pending| pending.added.is_some())
+    }
+
     /// Proposes `follower` for the ISR once its log end offset has reached both the high watermark and the start offset
     /// of this leader epoch.
     pub(super) fn expand(&mut self, follower: NodeId, brokers: &impl BrokerView) -> Option<IsrChange> {

@@ -38,7 +38,7 @@ fn report() -> BrokerHeartbeatRequest {
 async fn a_broker_is_unfenced_once_it_is_ready_and_then_shuts_down() {
     let (controller, lifecycle) = (FakeController::default(), BrokerLifecycle::default());
     let heartbeat = async || {
-        let next_delay = lifecycle.heartbeat(&controller, INTERVAL, report, |_, _| {}).await.unwrap();
+        let next_delay = lifecycle.heartbeat(&controller, INTERVAL, report, |_, _| {}, |_| {}).await.unwrap();
         let request = controller.last.lock().take().unwrap();
         (request.want_fence, request.want_shut_down, request.cordoned_log_dirs.is_some(), next_delay)
     };
@@ -65,7 +65,7 @@ async fn a_broker_is_unfenced_once_it_is_ready_and_then_shuts_down() {
 async fn a_rejected_heartbeat_does_not_change_the_state() {
     let controller = FakeController { error: Some(ErrorCode::StaleBrokerEpoch), ..Default::default() };
     let lifecycle = BrokerLifecycle::default();
-    assert!(lifecycle.heartbeat(&controller, INTERVAL, report, |_, _| {}).await.is_err());
+    assert!(lifecycle.heartbeat(&controller, INTERVAL, report, |_, _| {}, |_| {}).await.is_err());
     assert_eq!(*lifecycle.response.borrow(), None);
 }
 

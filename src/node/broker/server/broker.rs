@@ -124,6 +124,7 @@ impl RunningBroker {
             healing: replicas.healing.clone(),
             doubts: replicas.doubts.clone(),
             contacts: replicas.contacts().clone(),
+            handovers: replicas.planned_handovers.clone(),
             peers: peers.clone(),
         };
         let mut heartbeats = sender.clone().start(tasks).await;
@@ -213,8 +214,12 @@ impl RunningBroker {
         if self.node.config().server.controlled_shutdown_enable {
             let (shutdown, config) = (&self.node.replicas.shutdown, self.node.config());
             shutdown.begin();
-            let handover = self.lifecycle.shut_down(|| shutdown.is_needed(config.replication.fetch_wait_max_ms));
+            let handover = async {
+                self.node.replicas.planned_handovers.drain_for_shutdown().await;
+                self.lifecycle.shut_down(|| shutdown.is_needed(config.replication.fetch_wait_max_ms)).await;
+            };
             self.lifecycle.replacement.interrupts(handover).await;
+            shutdown.close();
         }
         self.replacement_watch.stop().await;
         let serving = self.serving.lock().take();

@@ -14,7 +14,7 @@ use std::time::Duration;
 use controller_server::Controllers;
 use host::task::{Essential, Worker};
 use metadata::{ConfigResource, Delta, Image, ResourceType};
-use model::Offset;
+use model::{NodeId, Offset};
 use quorum::AppliedImage;
 use replicas::{Published, ReplicaManager};
 use requests::CredentialStore as _;
@@ -117,6 +117,7 @@ impl Publisher {
         if delta.configs.iter().any(|resource| resource.kind == ResourceType::CLIENT_METRICS) {
             self.metrics.set_subscriptions(&image);
         }
+        let is_handover_announced = has_rewritten_broker(&before.image, &image, self.replicas.metadata.id());
         self.replicas.apply_delta(Published { image: Image::clone(&image), offset }, &delta, has_new_defaults, || {
             // Update the quotas only after publishing: the housekeeping task reacts to the update by reloading the
             // per-IP quotas from the published image.
@@ -130,6 +131,10 @@ impl Publisher {
             if !delta.brokers.is_empty() {
                 // Another broker may be in controlled shutdown, waiting for this broker to see the new leaders.
                 // Heartbeats report the published offset, so send a heartbeat right away.
+                self.lifecycle.wake();
+            }
+            if is_handover_announced {
+                // The response to the next heartbeat names the partitions.
                 self.lifecycle.wake();
             }
         });
@@ -161,5 +166,15 @@ impl Publisher {
             self.lifecycle.wake();
         }
         self.replicas.metadata.set_config(config);
+    }
+}
+
+/// Returns true if a record was applied to a broker's registration between two images, even one that changed nothing.
+/// With such a record the controller announces a planned change of leader (`controller/handovers.rs`). The delta does
+/// not show it, but applying it has copied the registration, which `before` still shares.
+fn has_rewritten_broker(before: &Image, after: &Image, broker: NodeId) -> bool {
+    match (before.brokers.get(&broker), after.brokers.get(&broker)) {
+        (Some(old), Some(new)) => !Arc::ptr_eq(old, new),
+        _ => false,
     }
 }

@@ -28,6 +28,7 @@ mod offline_dirs;
 mod open_transactions;
 mod outages;
 mod own_fields;
+mod planned_changes;
 mod replaced;
 mod schemas;
 mod secure_cluster;

@@ -6,6 +6,7 @@ use requests::audit::{Caller, Outcome};
 use wire::Context;
 
 use super::ControllerNode;
+use super::handovers::submit_planned;
 
 impl ControllerNode {
     /// Submits an event as [`ControllerNode::submit`] does, and writes the audit lines for the client's request.
@@ -19,7 +20,10 @@ impl ControllerNode {
         let was_active = self.is_active();
         // Submit in a separate task, so that a client cannot avoid the audit lines by closing its connection.
         let audited = host::task::spawn(async move {
-            let result = quorum.submit(Event::Audited(Box::new(event))).await;
+            let may_move_leaders = matches!(event, Event::ElectLeaders(_) | Event::AlterReassignments(_));
+            let event = Event::Audited(Box::new(event));
+            let result =
+                if may_move_leaders { submit_planned(&quorum, event).await } else { quorum.submit(event).await };
             match result {
                 Ok(Reply::Audited { reply, changes }) => {
                     for change in changes {

@@ -10,8 +10,8 @@ use tokio::sync::Notify;
 use crate::partition::{Acks, LeaderAppend, Partition};
 
 /// An append with acks=1 waits for the followers while this leader has no lease (the voters' promise not to replace it
-/// early). This is how often the append checks whether the lease is back. It has to poll, because a renewed lease does
-/// not wake it.
+/// early), or expects a successor. This is how often the append checks whether that is over. It has to poll, because
+/// neither a renewed lease nor the end of a planned change wakes it.
 const LEASE_CHECK: Duration = Duration::from_millis(20);
 /// The minimum timeout of an acks=1 append that has to wait for the followers. Such an append waits while this leader
 /// lacks the voters' promise not to replace it early (its lease). Kafka never times out an acks=1 append, so even with

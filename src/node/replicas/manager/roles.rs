@@ -289,6 +289,8 @@ impl ReplicaManager {
         } else {
             Membership::Lagging
         });
+        let is_being_removed = registered.removing_replicas.contains(&self.metadata.id());
+        partition.planned_change.is_being_removed.store(is_being_removed, Relaxed);
         partition.is_being_added.store(is_added && is_automatic(&self.metadata.config().healing), Relaxed);
     }
 

@@ -146,27 +146,29 @@ impl Partition {
         end: Offset,
         acks: Acks,
     ) -> Option<Result<(), ErrorCode>> {
-        let (has_followers, is_replicated) = {
-            let leader = leader.lock();
-            (leader.has_followers(), leader.is_replicated(end))
-        };
+        let leader = leader.lock();
         // Call `has_lease` even if the whole ISR already has the records, because the call also asks the voters not to
         // replace this leader early. The records still need that protection. Until they are committed, a follower that
         // lacks them can join the ISR, and could then be elected.
-        let is_safe = !has_followers || self.has_lease() || is_replicated;
+        let has_lease = !leader.has_followers() || self.has_lease();
+        let expects_successor = self.expects_successor(&leader);
+        let is_safe = (has_lease && !expects_successor) || leader.is_replicated(end);
         // With acks=0 there is no response to hold back.
         let is_done = is_safe || acks == Acks::None;
-        if is_done {
+        // A planned change does not wait for later writes with acks=0, or a steady stream of them could hold it up.
+        if is_safe || (is_done && !expects_successor) {
             // Store the offset before checking whether the leadership is being handed over. Then either the handover
             // sees this offset and waits for the followers to reach it, or the check below sees the handover and
             // refuses the write.
             acknowledged_early.fetch_max(end.0, Ordering::SeqCst);
         }
+        drop(leader);
         if self.refuses_writes(acks) {
             return Some(Err(ErrorCode::NotLeaderOrFollower));
         }
         if !is_done {
-            return None;
+            // No follower can fetch from a broker that is closing its listeners, so waiting would only delay its exit.
+            return self.brokers.shutdown.is_closing().then_some(Err(ErrorCode::NotLeaderOrFollower));
         }
         self.note_acknowledged_alone(end);
         Some(Ok(()))
@@ -184,8 +186,8 @@ impl Partition {
     }
 
     /// Returns the outcome of an append with acks=1 or acks=0 that needs no further sync. Returns `None` while an
-    /// acks=1 append must wait. It waits if an in-sync follower lacks the records and this broker has no lease (the
-    /// voters' promise not to replace it early).
+    /// acks=1 append must wait. It waits if an in-sync follower lacks the records, and this broker either has no
+    /// lease (the voters' promise not to replace it early) or expects a successor.
     pub(crate) fn acknowledged_alone(
         &self,
         end_offset: Offset,

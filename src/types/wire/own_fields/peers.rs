@@ -2,7 +2,7 @@
 
 use model::{BrokerEpoch, LeaderEpoch, NodeId, Offset, TopicId, own_tags};
 
-use super::OwnField;
+use super::{OwnField, PartitionId};
 use crate::schema;
 
 schema! {
@@ -21,6 +21,25 @@ schema! {
     /// Says that the sender is shutting down. A broker adds this field to its Fetch requests, and to its responses to
     /// followers.
     message StoppingBroker versions 0-0, flexible 0+ {}
+
+    /// The partitions whose leadership the controller is about to move away from a broker. A BrokerHeartbeat response
+    /// lists all of them. Each request has this field too, and lists those for which the leader is ready: their ISR has
+    /// every record that was acknowledged.
+    message PlannedHandovers versions 0-0, flexible 0+ {
+        /// The partitions.
+        handovers: Vec<PlannedHandover>, 0+;
+        /// In a response, the controller's last metadata offset. The metadata up to this offset shows the outcome of
+        /// each handover that is not listed any more.
+        metadata_offset: Offset, 0+;
+    }
+
+    /// The planned change of one partition's leader.
+    struct PlannedHandover {
+        /// The partition.
+        id: PartitionId, 0+;
+        /// The metadata offset at which the controller announced it. This tells two handovers of a partition apart.
+        announced_at: Offset, 0+;
+    }
 
     /// The brokers that the sender has not reached yet. Each BrokerHeartbeat request has this field.
     message UnreachedBrokers versions 0-0, flexible 0+ {
@@ -107,6 +126,10 @@ impl OwnField for UnreachedBrokers {
 
 impl OwnField for StoppingBroker {
     const TAG: i32 = own_tags::STOPPING_BROKER;
+}
+
+impl OwnField for PlannedHandovers {
+    const TAG: i32 = own_tags::PLANNED_HANDOVERS;
 }
 
 impl OwnField for AwaitsPeers {

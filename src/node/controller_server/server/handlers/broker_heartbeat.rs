@@ -1,13 +1,16 @@
 //! BrokerHeartbeat v0 to v2: renews a broker's session, and handles its requests to be fenced, unfenced or shut down
 //! (KIP-631, KIP-858, KIP-1066).
 
-use controller::{BrokerHeartbeat, BrokerReport, Event, Reply};
+use controller::{BrokerHeartbeat, BrokerReport, DrainedPartitions, Event, Reply};
 use model::acl::AclOperation;
 use model::{ErrorCode, InternalTopic};
 use requests::FileSlice;
 use sorting::Collect as _;
 use wire::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
-use wire::own_fields::{self, AwaitsPeers, BrokerState, Doubts, PartitionId, RequiredStart, Rulings, UnreachedBrokers};
+use wire::own_fields::{
+    self, AwaitsPeers, BrokerState, Doubts, PartitionId, PlannedHandover, PlannedHandovers, RequiredStart, Rulings,
+    UnreachedBrokers,
+};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::server::ControllerNode;
@@ -23,6 +26,7 @@ impl Handle<BrokerHeartbeatRequest> for ControllerNode {
         }
         let report = report(&request);
         let doubts = doubts(&request);
+        let drained = drained(&request);
         let heartbeat = BrokerHeartbeat {
             broker: request.broker_id,
             epoch: request.broker_epoch,
@@ -39,17 +43,22 @@ impl Handle<BrokerHeartbeatRequest> for ControllerNode {
         let not_controller =
             BrokerHeartbeatResponse { error_code: ErrorCode::NotController.code(), ..Default::default() };
         let has_short = doubts.as_ref().is_some_and(|it| !it.short.is_empty());
-        let (rulings, reply) = if has_short {
+        let (rulings, handovers, reply) = if has_short {
             // The broker reports replicas that have lost records. Let the controller deal with those before it sees the
             // heartbeat. Otherwise the heartbeat could unfence the broker, and those replicas could be elected leader.
             let Some(rulings) = self.rule_on(doubts).await else { return not_controller.into() };
-            (Some(rulings), self.submit(Event::BrokerHeartbeat(heartbeat)).await)
+            let (handovers, reply) =
+                tokio::join!(self.handovers(drained), self.submit(Event::BrokerHeartbeat(heartbeat)));
+            (Some(rulings), handovers, reply)
         } else {
-            tokio::join!(self.rule_on(doubts), self.submit(Event::BrokerHeartbeat(heartbeat)))
+            tokio::join!(self.rule_on(doubts), self.handovers(drained), self.submit(Event::BrokerHeartbeat(heartbeat)))
         };
         let Some(rulings) = rulings else { return not_controller.into() };
         if report.is_some() {
             own_fields::insert_tag(&mut response.unknown_tags, &rulings);
+        }
+        if let Some(handovers) = handovers {
+            own_fields::insert_tag(&mut response.unknown_tags, &handovers);
         }
         if let Some((report, node)) = report.zip(self.me.upgrade()).filter(|_| reply.is_ok()) {
             // The heartbeat does not wait for the elections.
@@ -99,6 +108,26 @@ impl ControllerNode {
         }
         Some(rulings)
     }
+
+    /// Submits a leader's report of the partitions that it is ready to hand over, and returns all that it is about to
+    /// lose. Returns `None` if there is no report, or if this node is not the active controller.
+    async fn handovers(&self, drained: Option<DrainedPartitions>) -> Option<PlannedHandovers> {
+        let Ok(Reply::Handovers { announced, metadata_offset }) = self.submit(Event::Drained(drained?)).await else {
+            return None;
+        };
+        let mut planned = PlannedHandovers { metadata_offset, ..Default::default() };
+        for ((topic, index), announced_at) in announced {
+            let id = PartitionId::new(topic, index);
+            planned.handovers.push(PlannedHandover { id, announced_at, ..Default::default() });
+        }
+        Some(planned)
+    }
+}
+
+fn drained(request: &BrokerHeartbeatRequest) -> Option<DrainedPartitions> {
+    let planned: PlannedHandovers = own_fields::get_tag(&request.unknown_tags)?;
+    let drained = planned.handovers.iter().map(|it| (it.id.key(), it.announced_at)).collect_map();
+    Some(DrainedPartitions { broker: request.broker_id, epoch: request.broker_epoch, drained })
 }
 
 fn doubts(request: &BrokerHeartbeatRequest) -> Option<controller::Doubts> {
