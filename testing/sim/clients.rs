@@ -125,7 +125,8 @@ impl Role {
             roles.extend(vec![member; dice.pick(&[0, 0, 0, 0, 2, 3])]);
         }
         // An administrator could take the healthy majority away from a siege.
-        roles.extend((dice.one_in(2) && shape.outcast.is_none()).then_some(Self::Administrator));
+        let has_administrator = (dice.one_in(2) && shape.outcast.is_none()) || shape.has_only_planned_changes;
+        roles.extend(has_administrator.then_some(Self::Administrator));
         roles.extend((shape.has_store || shape.cleanup.compacts).then_some(Self::LateConsumer));
         roles.extend(shape.cleanup.is_trimmed.then_some(Self::Trimmer));
         roles.extend((shape.crashes == Crashes::Never || dice.one_in(4)).then_some(Self::LeaderAcksProducer));

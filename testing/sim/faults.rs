@@ -133,6 +133,7 @@ pub type Repair = Box<dyn FnOnce(&mut Cluster)>;
 pub fn draw(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
     let mut faults = match shape.outcast {
         Some(outcast) => draw_siege(dice, outcast),
+        None if shape.has_only_planned_changes => draw_restarts(dice, shape),
         None if shape.crashes == Crashes::Never && dice.one_in(2) => draw_blips(dice, shape),
         None => draw_storm(dice, shape),
     };
@@ -231,6 +232,21 @@ fn draw_blips(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
         let lasts_ms = dice.within(1_000..=LONGEST_MS);
         faults.push(Fault { at_ms, lasts_ms, warning_ms: 0, victim, kind, seed: dice.next_u64() });
         at_ms += lasts_ms + dice.within(6_000..=10_000);
+    }
+    faults
+}
+
+/// Draws clean restarts, with time in between for each node to get back in sync.
+fn draw_restarts(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
+    const LONGEST_MS: u64 = 3_000;
+    let mut faults = Vec::new();
+    let mut at_ms = dice.below(3_000);
+    while at_ms + LONGEST_MS < STORM_MS {
+        let leader = Victim::Leader(TOPIC, dice.below(shape.partitions as u64) as i32);
+        let victim = dice.pick(&[leader, leader, Victim::ActiveController]);
+        let (lasts_ms, warning_ms) = (dice.within(1..=LONGEST_MS), dice.below(50));
+        faults.push(Fault { at_ms, lasts_ms, warning_ms, victim, kind: Kind::Stop, seed: dice.next_u64() });
+        at_ms += lasts_ms + dice.within(8_000..=12_000);
     }
     faults
 }

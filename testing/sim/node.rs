@@ -16,7 +16,7 @@ use tokio::sync::Notify;
 use crate::backup::Backup;
 use crate::invariants::commits::Key;
 use crate::journal::Journal;
-use crate::plan::{Crashes, INTERNAL_PARTITIONS, LOG_DIRS, STORE, Shape};
+use crate::plan::{INTERNAL_PARTITIONS, LOG_DIRS, STORE, Shape};
 use crate::rare::Rare;
 use crate::rot::Wound;
 use crate::rot::sectors::SpoiledMetadata;
@@ -133,7 +133,6 @@ fn config(id: i32, shape: &Shape, controller_port: Option<u16>) -> String {
         lines.push(format!("broker.rack={}", rack_of(id)));
         lines.push("replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector".to_owned());
     }
-    lines.push(format!("auto.leader.rebalance.enable={}", shape.crashes != Crashes::Never));
     if shape.has_store {
         lines.extend([
             "remote.log.storage.system.enable=true".to_owned(),

@@ -39,8 +39,8 @@ pub enum Crashes {
     KillsOnly,
     /// A node may lose power or its disk. No other one crashes until it is in sync again.
     OneAtATime,
-    /// Nothing crashes, and nobody moves a leader. Disks are slow, or nodes are paused and cut off for a moment.
-    /// Even acks=1 loses nothing.
+    /// Nothing crashes. Disks are slow, or nodes are paused and cut off for a moment, or there are
+    /// [planned changes](Shape::has_only_planned_changes). Even acks=1 loses nothing.
     Never,
 }
 
@@ -64,6 +64,8 @@ pub struct Shape {
     /// True if brokers and consumers have racks, and consumers fetch from followers.
     pub has_racks: bool,
     pub crashes: Crashes,
+    /// True if nothing fails, but nodes are restarted cleanly and an administrator moves leaders.
+    pub has_only_planned_changes: bool,
     /// The node on which all faults fall, in a run that is a [siege](crate::siege).
     pub outcast: Option<i32>,
     /// True if disks [damage](crate::rot) what they have synced.
@@ -229,6 +231,7 @@ impl Shape {
             cleanup: Cleanup::draw(dice, has_store),
             has_racks: dice.one_in(3),
             crashes,
+            has_only_planned_changes: false,
             outcast,
             has_rot,
             max_open_files: dice.pick(&[48, 4_096, 4_096]),
@@ -259,7 +262,8 @@ impl fmt::Display for Shape {
         writeln!(f, "  {quorum} quorum {controllers:?}, brokers {brokers:?} on {log_dirs:?}")?;
         let tiers = if self.has_store { ", tiered storage" } else { "" };
         let racks = if self.has_racks { ", racks" } else { "" };
-        writeln!(f, "  {partitions} partitions{tiers}{racks}, crashes: {crashes:?}")?;
+        let planned = if self.has_only_planned_changes { ", only planned changes" } else { "" };
+        writeln!(f, "  {partitions} partitions{tiers}{racks}, crashes: {crashes:?}{planned}")?;
         writeln!(f, "  {:?}, {:?}", self.replication, self.cleanup)?;
         writeln!(f, "  outcast: {:?}, open files: {}", self.outcast, self.max_open_files)?;
         let settings = self.settings.iter().map(|(key, value)| format!("{key}={value}"));

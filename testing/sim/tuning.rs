@@ -51,4 +51,15 @@ pub fn tune(dice: &mut Dice, shape: &mut Shape) {
         1 => shape.settings.extend([("log.flush.interval.ms", 1_000), ("log.flush.scheduler.interval.ms", 1_000)]),
         _ => {}
     }
+    if shape.crashes == Crashes::Never && shape.outcast.is_none() && dice.one_in(3) {
+        plan_changes(shape);
+    }
+}
+
+/// Makes a run one of planned changes. Its followers lag by a tenth of a second, so that a new leader would often lack
+/// acknowledged records. But they have no small limits, with which they could take longer than a change waits.
+fn plan_changes(shape: &mut Shape) {
+    shape.has_only_planned_changes = true;
+    shape.settings.retain(|(key, _)| !key.starts_with("replica.fetch."));
+    shape.settings.extend([("replica.fetch.min.bytes", 1 << 20), ("replica.fetch.wait.max.ms", 100)]);
 }

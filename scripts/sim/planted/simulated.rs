@@ -149,6 +149,13 @@ pub const BUGS: &[Bug] = &[
         finder: Finder::Cluster("acks=1 is lost without a crash"),
     },
     Bug {
+        name: "planned-change-does-not-wait",
+        file: "src/node/replicas/partition/successor.rs",
+        sound: "acknowledged > leader.high_watermark() &&",
+        broken: "!PLANTED && acknowledged > leader.high_watermark() &&",
+        finder: Finder::Cluster("acks=1 is lost without a crash"),
+    },
+    Bug {
         name: "consumers-stay-with-stalled-disk",
         file: "src/node/replicas/manager/fetch/fold.rs",
         sound: "&& partition.keeps_up() =>",

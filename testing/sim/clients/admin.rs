@@ -66,8 +66,9 @@ pub async fn set_up(mut client: Client) {
 pub async fn run(mut client: Client) {
     client.session.timeout_ms += TIMEOUT_MS as u64;
     let shape = client.all.shape.clone();
-    // As in Kafka, a leader that is replaced may have acknowledged records with acks=1 that its successor lacks.
-    let moves_leaders = shape.crashes != Crashes::Never;
+    // A requested change goes ahead after three seconds. If a pause or a slow disk lasts longer, it may lose records with
+    // acks=1, which the runs without crashes forbid.
+    let moves_leaders = shape.crashes != Crashes::Never || shape.has_only_planned_changes;
     for number in 0.. {
         client.pause(6_000).await;
         if client.phase() > Phase::Storm {

@@ -20,7 +20,11 @@ pub struct Ack {
 
 /// Writes until the run ends. Where its records are judged, it writes often enough to meet each change of a leader.
 pub async fn run(mut client: Client, index: usize) {
-    let longest_pause_ms = if client.all.shape.crashes == Crashes::Never { 600 } else { 3_000 };
+    let longest_pause_ms = match client.all.shape.crashes {
+        Crashes::Never if client.all.shape.has_only_planned_changes => 200,
+        Crashes::Never => 600,
+        _ => 3_000,
+    };
     let (mut producer, mut transaction) = (Producer::without_id(), 0);
     while client.phase() < Phase::Ending {
         let (partition, count) = (client.any_partition(), client.dice.within(1..=MAX_IN_FLIGHT));
