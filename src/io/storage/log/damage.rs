@@ -71,6 +71,7 @@ pub use filling::Filling;
 pub(super) use gap_file::GAP_FILE;
 use gap_file::GapFile;
 pub use mending::{Mended, Mending, MendingStep};
+pub(super) use replay::REPLAYED_HOLES;
 pub use salvage::Salvaged;
 pub(super) use watcher::SegmentWatcher;
 

@@ -1,6 +1,6 @@
 //! Compares a segment's `.txnindex` with its markers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::{Offset, ProducerId};
 use replication::producers::Producers;
@@ -20,13 +20,19 @@ pub(crate) struct AbortedCheck {
     /// The first offset that each open transaction has in this segment.
     open: BTreeMap<ProducerId, Offset>,
     last_markers: BTreeMap<ProducerId, Offset>,
+    /// The producers that have had a marker since the last damaged bytes. All batches of their next transaction are seen.
+    followed: BTreeSet<ProducerId>,
+    /// The offset of the last abort marker whose entry was guessed: the index had no usable one, and the transaction may
+    /// have begun in batches that this check has not seen. The guess then starts too late, or is missing.
+    last_guess: Option<Offset>,
 }
 
 impl AbortedCheck {
     /// `producers` is the state at the segment's base offset.
     pub(crate) fn new(producers: Producers, is_exact: bool, stored: &[AbortedTxn]) -> Self {
         let stored = stored.iter().map(|txn| (txn.last_offset, *txn)).collect_map();
-        Self { producers, is_exact, stored, open: BTreeMap::new(), last_markers: BTreeMap::new() }
+        let (open, last_markers, followed) = Default::default();
+        Self { producers, is_exact, stored, open, last_markers, followed, last_guess: None }
     }
 
     /// Forgets the open transactions, because the damaged bytes may have committed them.
@@ -34,6 +40,12 @@ impl AbortedCheck {
         self.producers = Producers::default();
         self.is_exact = false;
         self.open.clear();
+        self.followed.clear();
+    }
+
+    /// Returns true if the entry for an abort marker at or above `offset` may not cover its whole transaction.
+    pub(super) fn has_guessed_from(&self, offset: Offset) -> bool {
+        self.last_guess >= Some(offset)
     }
 
     pub(super) fn has_open_transactions(&self) -> bool {
@@ -55,6 +67,8 @@ impl AbortedCheck {
         let marker = batch.marker?;
         let first_here = self.open.remove(&id);
         let previous_marker = self.last_markers.insert(id, offset);
+        let has_seen_start = self.is_exact || self.followed.contains(&id);
+        self.followed.insert(id);
         if marker.commit {
             return None;
         }
@@ -71,19 +85,22 @@ impl AbortedCheck {
         // The transaction has begun after its producer's previous marker, and no later than its first batch here.
         let possible_starts = previous_marker.map_or(Offset(0), |marker| marker.plus(1))..=first_here.unwrap_or(offset);
         let highest_stable = self.open.values().min().copied().unwrap_or(offset.plus(1));
-        match stored {
-            Some(txn)
-                if txn.producer_id == id
-                    && possible_starts.contains(&txn.first_offset)
-                    && txn.last_stable_offset <= highest_stable =>
-            {
-                Some(txn)
-            }
-            // Compaction has removed the transaction's batches, and its entry with them.
-            None if first_here.is_none() => None,
-            // Unknown transactions may be open, so readers must not stop their search at this entry.
-            _ => computed.map(|txn| AbortedTxn { last_stable_offset: Offset(0), ..txn }),
+        if let Some(txn) = stored
+            && txn.producer_id == id
+            && possible_starts.contains(&txn.first_offset)
+            && txn.last_stable_offset <= highest_stable
+        {
+            return Some(txn);
         }
+        if !has_seen_start {
+            self.last_guess = Some(offset);
+        }
+        if stored.is_none() && first_here.is_none() {
+            // The transaction may have had no batches, or compaction may have removed them along with the entry.
+            return None;
+        }
+        // Unknown transactions may be open, so readers must not stop their search at this entry.
+        computed.map(|txn| AbortedTxn { last_stable_offset: Offset(0), ..txn })
     }
 }
 

@@ -15,7 +15,7 @@ use super::survey::{Part, STEP_BYTES, Survey};
 use super::torn::{Checkpointed, Flaw, is_torn};
 use super::walk::Expected;
 use super::window::Window;
-use super::{Damage, SetAside};
+use super::{Damage, REPLAYED_HOLES, SetAside};
 use crate::log::OpenOptions;
 use crate::log::error::{corrupt, unless_corrupt};
 use crate::log::files::PartitionDir;
@@ -44,9 +44,11 @@ impl Damage {
         // missing are incomplete, and only the gap file says whether there are any. If that file is gone, assume that
         // there are.
         let may_have_lost_invalidation = !gaps.is_stored && !set_aside.is_empty();
+        let may_have_replayed_holes = found.iter().any(|entry| entry.name == REPLAYED_HOLES)
+            || may_have_lost_invalidation
+            || set_aside.iter().any(SetAside::was_unreadable);
         Self {
-            may_have_replayed_holes: (may_have_lost_invalidation || set_aside.iter().any(SetAside::was_unreadable))
-                .into(),
+            may_have_replayed_holes: may_have_replayed_holes.into(),
             replay_from: gaps.replay_from.map_or(i64::MAX, |from| from.0).into(),
             gaps: host::sync::Mutex::new(gaps),
             set_aside: host::sync::Mutex::new(set_aside),

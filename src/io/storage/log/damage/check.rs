@@ -66,8 +66,6 @@ pub struct Check {
     /// True for the record formats before Kafka 0.11, which cannot be judged.
     is_foreign: bool,
     pub(super) has_wrong_snapshot: bool,
-    /// True if a transaction may have records in earlier segments that the check does not know of.
-    pub(super) lacks_producers: bool,
     source: Source,
     truncations: u64,
 }
@@ -171,7 +169,6 @@ impl Check {
                 log: log.clone(),
                 has_wrong_snapshot: snapshot == Some(segment.base)
                     && log.repair().read_snapshot(segment.base)?.is_none(),
-                lacks_producers: producers.is_none() && !is_compacted,
                 // The `.txnindex` of a compacted segment may refer to batches that are gone, so a replayed producer
                 // state cannot be used to check it.
                 survey: Survey::new(segment, window, expected, if is_compacted { None } else { producers })?,

@@ -9,7 +9,6 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use model::batch::{Batch, BatchBuilder, BatchSettings, Batches, empty_batch_header};
 use model::{LeaderEpoch, Offset, Timestamp};
-use replication::producers::Producers;
 use replication::validate::BatchInfo;
 
 use super::Repair;
@@ -38,15 +37,15 @@ pub struct Filling {
 }
 
 impl Repair<'_> {
-    /// Returns the producer state at `base`, however long the replay takes. The state lacks the batches of earlier
-    /// holes.
-    fn transactions_before(&self, base: Offset, snapshot: Option<Offset>) -> Result<Producers, CleanError> {
+    /// Returns a check that knows the transactions that are open at `base`, however long the replay takes. If the replay
+    /// meets an earlier hole, the check knows that it may lack some.
+    fn transactions_before(&self, base: Offset, snapshot: Option<Offset>) -> Result<AbortedCheck, CleanError> {
         let stored = snapshot.map(|offset| self.read_snapshot(offset)).transpose()?.flatten();
         let mut producers = stored.unwrap_or_default();
         let segments = self.log.view.segments();
         self.invalidate_producers(self.first_base_if_lacks_tier(&producers))?;
-        advance(&mut producers, &segments, base, |_| Ok(()))?;
-        Ok(producers)
+        let incomplete = advance(&mut producers, &segments, base, |_| Ok(()))?;
+        Ok(AbortedCheck::new(producers, incomplete.is_none(), &[]))
     }
 }
 
@@ -80,7 +79,7 @@ impl Filling {
         let interval = log.config().index_interval_bytes;
         let output = Output::begin(&log.partition_dir, Work::Copy, offsets.start, interval, MAX_POSITION, now)?;
         drop(writer);
-        let aborted = AbortedCheck::new(log.repair().transactions_before(from, snapshot)?, true, &[]);
+        let aborted = log.repair().transactions_before(from, snapshot)?;
         Ok(Filling {
             log: log.clone(),
             empty,
@@ -203,7 +202,9 @@ impl Filling {
         // The cleaner may have removed these transactions from the indexes, together with their records.
         let may_lack_aborted = has_open_transactions && !log.repair().is_dense();
         let was_given_up = self.has_producers && log.damage.may_have_replayed_holes.load(SeqCst);
-        if may_lack_aborted || was_given_up {
+        // An abort marker among the new batches may end a transaction that began in an earlier hole.
+        let has_guessed = self.aborted.has_guessed_from(Offset(0));
+        if may_lack_aborted || was_given_up || has_guessed {
             log.damage.invalidate_producers(&log.partition_dir, self.empty.base)?;
         }
         Ok(())

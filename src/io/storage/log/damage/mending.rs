@@ -200,8 +200,9 @@ impl Mending {
         if self.check.has_changed() {
             return Err(CleanError::Interrupted);
         }
-        // The new `.txnindex` may lack the beginning of a transaction.
-        if self.check.lacks_producers && survey.has_wrong_aborted(true) {
+        // Record an incomplete `.txnindex` before it is swapped in. Afterwards nothing else would tell, once the hole is
+        // filled or deleted.
+        if survey.may_lack_aborted() {
             log.repair().invalidate_producers(Some(old.base))?;
         }
         if survey.has_unreadable_bytes() || has_damaged_bytes {

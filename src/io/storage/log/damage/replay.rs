@@ -20,10 +20,15 @@ use super::Repair;
 use super::walk::Walk;
 use super::window::Window;
 use crate::log::error::corrupt;
-use crate::log::files::PartitionDir;
+use crate::log::files::{self, PartitionDir};
 use crate::log::producer_replay::{advance, end_compacted_transactions};
 use crate::log::segment::Segment;
 use crate::log::{AbortedTxn, StorageError, Writer};
+
+/// An empty file that says that the producer state and the aborted transactions were restored as if the log's holes had
+/// no records. If those records turn up after all, both must be restored again. Kafka and older releases of Ottla remove
+/// the file when they start.
+pub(in crate::log) const REPLAYED_HOLES: &str = "ottla-replayed-holes.deleted";
 
 impl Damage {
     /// Records that the producer state lacks batches of the segment at `base`. Call this before taking a snapshot of
@@ -122,7 +127,11 @@ impl Repair<'_> {
             // That segment is damaged too. The next attempt begins there.
             return Ok(self.invalidate_producers(Some(earlier))?);
         }
-        self.log.damage.may_have_replayed_holes.fetch_or(!self.holes().is_empty(), SeqCst);
+        let has_holes = !self.holes().is_empty();
+        if has_holes {
+            self.log.damage.may_have_replayed_holes.store(true, SeqCst);
+            dir.open(REPLAYED_HOLES, |path| host::fs::write_atomically(path, &[]))?;
+        }
         // True if the batches just before the next segment have been deleted, so that the replay cannot see them.
         let mut lacks_deleted = from < base;
         for (at, segment) in segments.iter().enumerate() {
@@ -149,6 +158,9 @@ impl Repair<'_> {
             state.on_high_watermark(self.log.high_watermark());
         });
         self.log.list_segments(&mut writer)?;
+        if !has_holes {
+            files::remove_if_there(&dir.path(REPLAYED_HOLES))?;
+        }
         dir.open("", host::fs::sync_dir)?;
         Ok(self.log.damage.store_gaps(dir, |gaps| gaps.replay_from = None)?)
     }

@@ -189,6 +189,23 @@ impl Survey {
         let is_examined = |txn: &&AbortedTxn| is_sealed || txn.last_offset < self.walk.next;
         self.stored_aborted.as_ref().is_none_or(|stored| !stored.iter().take_while(is_examined).eq(&self.aborted))
     }
+
+    /// Returns true if a `.txnindex` that is written from this survey may not cover all aborted records.
+    ///
+    /// For example, a transaction has batches at offsets 397 and 398, and is aborted at 400. If both the batch at 397
+    /// and the index are damaged, the new entry begins at 398. Once 397 is back, consumers would take it for committed.
+    pub(in crate::log) fn may_lack_aborted(&self) -> bool {
+        if self.has_wrong_aborted(true) {
+            return self.aborted_check.has_guessed_from(self.segment.base);
+        }
+        // The index contradicts nothing. But it may have lost the very entry whose batches are damaged too. Only in a
+        // compacted log are markers without an entry common.
+        let first_damage = self.parts.iter().find_map(|part| match part {
+            Part::Garbage(_, missing) => Some(missing.start),
+            _ => None,
+        });
+        self.walk.expected.is_dense && first_damage.is_some_and(|offset| self.aborted_check.has_guessed_from(offset))
+    }
 }
 
 impl IndexCheck {

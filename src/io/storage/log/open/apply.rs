@@ -77,6 +77,11 @@ impl Opening<'_> {
         let mut rewrite = Rewrite::new(&damaged.survey, self.dir, Work::Recovery, &self.options.config, self.now)?;
         while rewrite.step(&mut damaged.survey)? > 0 {}
         let parts = rewrite.finish(&damaged.survey, None, self.now)?;
+        // An unsynced `.txnindex` is rebuilt at each start. Any other is trusted from the swap on.
+        let was_synced = self.options.clean || base < self.options.recovery_point;
+        if was_synced && damaged.survey.may_lack_aborted() {
+            self.invalidate_producers(Some(base))?;
+        }
         self.log.damage.set_damaged_aside(self.dir, &damaged.survey, damaged.next_base, self.now)?;
         rewrite.output.keep();
         let at = self.index_of(base);

@@ -175,7 +175,7 @@ impl Opening<'_> {
     }
 
     /// Notes that the producer state lacks batches of the segment at `base`.
-    fn invalidate_producers(&self, base: Option<Offset>) -> io::Result<()> {
+    pub(super) fn invalidate_producers(&self, base: Option<Offset>) -> io::Result<()> {
         let base = base.filter(|_| self.options.checkpoints.is_some());
         base.map_or(Ok(()), |base| self.log.damage.invalidate_producers(self.dir, base))
     }

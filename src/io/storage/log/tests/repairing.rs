@@ -1,5 +1,6 @@
 //! Whatever happens to one file of a log, a check finds it, and a repair gives the same batches back.
 
+mod aborted;
 mod unreadable;
 
 use std::path::PathBuf;
