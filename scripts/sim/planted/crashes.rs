@@ -38,4 +38,18 @@ pub const BUGS: &[Bug] = &[
         broken: "(!PLANTED && had_first && self.options",
         finder: Finder::Test { package: "storage", filter: "log::tests::crashes::missing_files" },
     },
+    Bug {
+        name: "lost-pages-are-trusted",
+        file: "src/io/storage/log/segment.rs",
+        sound: "self.rewrite_lost_pages()?;",
+        broken: "if !PLANTED { self.rewrite_lost_pages()?; }",
+        finder: Finder::Test { package: "storage", filter: "log::tests::failed_syncs" },
+    },
+    Bug {
+        name: "incomplete-aborts-are-trusted",
+        file: "src/io/storage/log/damage/mending.rs",
+        sound: "if survey.may_lack_aborted() {",
+        broken: "if !PLANTED && survey.may_lack_aborted() {",
+        finder: Finder::Test { package: "storage", filter: "log::tests::repairing::aborted" },
+    },
 ];

@@ -6,6 +6,7 @@ mod dir;
 mod file;
 mod identity;
 mod lock;
+mod lost_pages;
 #[cfg(feature = "simulation")]
 pub mod power;
 mod reserve;
@@ -22,6 +23,7 @@ pub use dir::{
 pub(crate) use file::outside_only_cached;
 pub use file::{File, UNCACHED_ALIGNMENT, only_cached, read_uncached};
 pub use identity::{cache_identity, file_identity};
+pub use lost_pages::rewrite_lost_pages;
 pub use reserve::{Reserve, is_out_of_space};
 pub use unreadable::{ReadWatcher, is_unreadable, unreadable};
 pub use usage::{allocated_ahead, allocates_ahead, total_and_free_inodes};

@@ -24,6 +24,7 @@ mod flush;
 mod gaps;
 mod head_file;
 mod index;
+mod inherited;
 pub mod inspect;
 mod invariants;
 mod lifecycle;
@@ -138,6 +139,8 @@ pub struct Log {
     /// See [`Log::set_source_start`].
     source_start: AtomicI64,
     damage: damage::Damage,
+    /// True while a segment may have [inherited] bytes.
+    has_inherited_bytes: AtomicBool,
     failure: OnceLock<Failure>,
 }
 

@@ -200,23 +200,39 @@ impl File {
 
     /// Writes all bytes at a position. After an error the write may be partial.
     pub fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
-        reserve::writing(
-            || self.device(),
-            bytes.len() as u64,
-            || {
-                let file = real_or!(Handle, &self.0, file => file.write_all_at(bytes, position));
-                may_wait_for(Wait::Write, || file.write_all_at(bytes, position))?;
-                record(|| Change::Write(file, position, bytes.to_vec()));
-                Ok(())
-            },
-        )
+        self.writing(position, bytes.len() as u64, || {
+            let file = real_or!(Handle, &self.0, file => file.write_all_at(bytes, position));
+            may_wait_for(Wait::Write, || file.write_all_at(bytes, position))?;
+            record(|| Change::Write(file, position, bytes.to_vec()));
+            Ok(())
+        })
     }
 
     /// Writes all slices one after the other at a position, in as few system calls as possible. After an error the
     /// write may be partial.
     pub fn write_vectored_at(&self, slices: &[IoSlice<'_>], position: u64) -> io::Result<()> {
         let bytes = slices.iter().map(|slice| slice.len() as u64).sum();
-        reserve::writing(|| self.device(), bytes, || self.write_slices(slices, position))
+        self.writing(position, bytes, || self.write_slices(slices, position))
+    }
+
+    /// Calls `write`, which writes `len` bytes at `position`. If the disk is full, frees space and repeats the call.
+    ///
+    /// On NFS, the error of a write may mean that the server has refused *earlier* bytes of the file, and no sync
+    /// reports that again. Repeating the write would hide the loss. So there a lack of space counts as a failed disk.
+    fn writing(&self, position: u64, len: u64, write: impl Fn() -> io::Result<()>) -> io::Result<()> {
+        let attempt = || match write() {
+            Err(error) if reserve::is_out_of_space(&error) && position > 0 && self.is_on_nfs() => {
+                Err(io::Error::other(format!("{}: earlier writes may be lost: {error}", self.1.path.display())))
+            }
+            written => written,
+        };
+        reserve::writing(|| self.device(), len, attempt)
+    }
+
+    fn is_on_nfs(&self) -> bool {
+        const NFS_SUPER_MAGIC: u16 = 0x6969;
+        let file = real_or!(Handle, &self.0, file => file.is_on_nfs());
+        may_block(|| rustix::fs::fstatfs(file)).is_ok_and(|volume| volume.f_type.try_into() == Ok(NFS_SUPER_MAGIC))
     }
 
     fn write_slices(&self, slices: &[IoSlice<'_>], mut position: u64) -> io::Result<()> {
@@ -355,7 +371,8 @@ impl File {
     /// Makes reads bypass the page cache, if the system supports that. The positions, lengths and buffer addresses of
     /// reads must then be multiples of [`UNCACHED_ALIGNMENT`].
     pub fn bypass_cache(&self) {
-        self.real().into_iter().for_each(os::bypass_cache);
+        let file = real_or!(Handle, &self.0, file => file.bypass_cache());
+        os::bypass_cache(file);
     }
 
     /// Reads a range into the page cache, blocking until done. Stops silently at an error.
@@ -373,15 +390,22 @@ impl File {
 
 /// Reads a whole file directly from the disk, because the page cache may hide damage.
 pub fn read_uncached(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
+    read_uncached_range(path.as_ref(), 0..u64::MAX)
+}
+
+/// As [`read_uncached`], for the part of `bytes` that the file has. The start must be a multiple of
+/// [`UNCACHED_ALIGNMENT`].
+pub(super) fn read_uncached_range(path: &Path, bytes: Range<u64>) -> io::Result<Vec<u8>> {
     let file = File::open_read(path)?;
     file.bypass_cache();
-    let len = usize::try_from(file.len()?).map_err(io::Error::other)?;
+    let end = bytes.end.min(file.len()?);
+    let len = usize::try_from(end.saturating_sub(bytes.start)).map_err(io::Error::other)?;
     let padded = len.next_multiple_of(UNCACHED_ALIGNMENT);
     let mut buffer = vec![0; padded + UNCACHED_ALIGNMENT];
     let start = buffer.as_ptr().addr().wrapping_neg() % UNCACHED_ALIGNMENT;
     let mut filled = 0;
     while filled < len {
-        match file.read_at(&mut buffer[start + filled..start + padded], filled as u64)? {
+        match file.read_at(&mut buffer[start + filled..start + padded], bytes.start + filled as u64)? {
             0 => break,
             read => filled += read,
         }

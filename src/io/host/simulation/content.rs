@@ -54,6 +54,29 @@ impl Node {
         durable
     }
 
+    /// Takes the bytes out of the first `count` changes, which a sync has failed to write. The disk keeps what it had
+    /// there, and has zeros where the file has grown.
+    pub(super) fn lose_writes(&mut self, count: usize) {
+        let mut on_disk = self.synced.clone();
+        for (_, data) in self.since.iter_mut().take(count) {
+            if let Data::Write(at, bytes) = data {
+                for (index, byte) in bytes.iter_mut().enumerate() {
+                    *byte = on_disk.get(*at + index).copied().unwrap_or(0);
+                }
+            }
+            data.apply(&mut on_disk);
+        }
+    }
+
+    /// Returns what the disk has once all pending changes are written.
+    pub(super) fn written_back(&self) -> Vec<u8> {
+        let mut content = self.synced.clone();
+        for (_, data) in &self.since {
+            data.apply(&mut content);
+        }
+        content
+    }
+
     /// Returns the file's content after a power cut. `surviving` is the number of entries that survive the cut, counted
     /// from the start of the journal.
     pub(super) fn leave(&self, surviving: usize, dice: &mut Dice) -> Vec<u8> {

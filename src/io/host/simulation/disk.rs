@@ -24,7 +24,8 @@ pub struct DiskFaults {
     pub read_errors: f64,
     /// A write or another change fails with EIO. Such a write may be partial.
     pub write_errors: f64,
-    /// A sync fails with EIO.
+    /// A sync fails with EIO. As on Linux, the bytes that it should have written stay in the page cache, and no later
+    /// sync writes them.
     pub sync_errors: f64,
     /// A read finds its bytes missing from the page cache.
     pub uncached_reads: f64,
@@ -40,6 +41,8 @@ pub struct DiskFaults {
     /// If true, a power cut may lose the newest entries of a directory that was not synced, even if later changes to
     /// other directories survive.
     pub loses_unsynced_names: bool,
+    /// If true, the file system says that it is NFS.
+    pub is_nfs: bool,
 }
 
 impl DiskFaults {

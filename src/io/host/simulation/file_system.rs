@@ -7,9 +7,11 @@
 //! - Each page of unsynced data may survive or be lost. A file may end anywhere between its old and its new
 //!   length, with zeros where pages are missing. File lengths are journaled too. So if a journal entry is lost, files
 //!   also lose whatever they grew by after that entry.
+//! - A failed sync loses the bytes that it should have written. Reads still find them in the page cache.
 //! - POSIX guarantees that a new name is durable only after its directory was synced. With [`Names::Posix`], a new name
 //!   in an unsynced directory may therefore be lost even if later changes survive.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Component, Path};
@@ -99,6 +101,8 @@ pub(crate) struct Inode {
     pub(super) modified: Timestamp,
     /// The positions at which reads fail, until they are written again or cut off.
     pub(super) unreadable: Vec<u64>,
+    /// True if a sync has failed, so that the disk may lack bytes of `content`.
+    pub(super) has_failed_sync: bool,
     stored: Node,
     /// The number of changes that syncs have taken out of `stored.since`.
     synced_changes: usize,
@@ -115,11 +119,23 @@ pub(crate) struct SyncStart {
 impl Inode {
     fn new(is_dir: bool, modified: Timestamp) -> Self {
         let stored = Node { is_dir, ..Node::default() };
-        Self { content: Vec::new(), modified, unreadable: Vec::new(), stored, synced_changes: 0 }
+        Self {
+            content: Vec::new(),
+            modified,
+            unreadable: Vec::new(),
+            has_failed_sync: false,
+            stored,
+            synced_changes: 0,
+        }
     }
 
     pub(crate) fn is_dir(&self) -> bool {
         self.stored.is_dir
+    }
+
+    /// Returns what a read finds that bypasses the page cache.
+    pub(super) fn uncached_content(&self) -> Cow<'_, [u8]> {
+        if self.has_failed_sync { self.stored.written_back().into() } else { self.content.as_slice().into() }
     }
 }
 
@@ -318,6 +334,13 @@ impl FileSystem {
         (stored.since, *synced_changes) = (later, *synced_changes + count);
     }
 
+    /// Loses the bytes that were written before the sync began. They stay in the page cache.
+    pub(super) fn fail_sync(&mut self, SyncStart { inode, changes, .. }: SyncStart) {
+        let inode = &mut self.inodes[inode];
+        inode.stored.lose_writes(changes.saturating_sub(inode.synced_changes));
+        inode.has_failed_sync = true;
+    }
+
     /// Keeps only what a power cut leaves.
     pub(crate) fn lose_power(&mut self, seed: u64, rule: Names) {
         let mut dice = Dice::new(seed);
@@ -407,6 +430,7 @@ impl FileSystem {
         for (number, inode) in self.inodes.iter_mut().enumerate() {
             inode.content = if reachable.contains(&number) { content_of(&inode.stored) } else { Vec::new() };
             inode.unreadable.retain(|at| *at < inode.content.len() as u64);
+            inode.has_failed_sync = false;
             inode.stored = Node { is_dir: inode.is_dir(), synced: inode.content.clone(), ..Node::default() };
         }
         (self.first, self.journal, self.durable) = (self.names.clone(), Vec::new(), 0);

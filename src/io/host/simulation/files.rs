@@ -80,7 +80,10 @@ impl Files {
         drop(disk);
         wait_ms(ms);
         let mut disk = self.disk(path)?;
-        disk.check(path, |faults| faults.sync_errors)?;
+        if let Err(error) = disk.check(path, |faults| faults.sync_errors) {
+            disk.files.fail_sync(start);
+            return Err(error);
+        }
         disk.files.end_sync(start);
         Ok(())
     }
@@ -99,7 +102,8 @@ impl Files {
             _ => self.look(path, |disk| disk.files.find_file(path)),
         }?;
         self.0.open_files.fetch_add(1, Relaxed);
-        Ok(OpenFile { files: self, path: path.to_owned(), inode, mode, has_lock: AtomicBool::new(false) })
+        let (has_lock, bypasses_cache) = Default::default();
+        Ok(OpenFile { files: self, path: path.to_owned(), inode, mode, has_lock, bypasses_cache })
     }
 
     pub(crate) fn exists(&self, path: &Path) -> bool {
@@ -223,6 +227,7 @@ pub(crate) struct OpenFile {
     inode: usize,
     mode: Mode,
     has_lock: AtomicBool,
+    bypasses_cache: AtomicBool,
 }
 
 impl OpenFile {
@@ -234,9 +239,15 @@ impl OpenFile {
 
     fn read_now(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let mut disk = self.files.disk(&self.path)?;
-        disk.check(&self.path, |faults| faults.read_errors)?;
+        let bypasses_cache = self.bypasses_cache.load(Relaxed);
+        // The pages that a failed sync has left are in the cache, so reading them needs no disk.
+        if bypasses_cache || !disk.files.inode(self.inode).has_failed_sync {
+            disk.check(&self.path, |faults| faults.read_errors)?;
+        }
         disk.check_sectors(self.inode, position..position + buffer.len() as u64)?;
-        let rest = disk.files.inode(self.inode).content.get(position as usize..).unwrap_or_default();
+        let inode = disk.files.inode(self.inode);
+        let content = if bypasses_cache { inode.uncached_content() } else { inode.content.as_slice().into() };
+        let rest = content.get(position as usize..).unwrap_or_default();
         let len = rest.len().min(buffer.len());
         buffer[..len].copy_from_slice(&rest[..len]);
         Ok(len)
@@ -245,6 +256,14 @@ impl OpenFile {
     pub(crate) fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
         let is_missing = self.files.disk(&self.path)?.strikes(&self.path, |faults| faults.uncached_reads);
         if is_missing { Ok(None) } else { self.read_now(buffer, position).map(Some) }
+    }
+
+    pub(crate) fn bypass_cache(&self) {
+        self.bypasses_cache.store(true, Relaxed);
+    }
+
+    pub(crate) fn is_on_nfs(&self) -> bool {
+        self.files.disk(&self.path).is_ok_and(|disk| disk.faults.is_nfs)
     }
 
     fn check_writable(&self) -> io::Result<()> {

@@ -14,7 +14,7 @@ use model::{Offset, Timestamp};
 
 use super::segment::Segment;
 use super::segment_list::SegmentList;
-use super::{CleanError, Log, StorageError, Writer, files};
+use super::{CleanError, Log, StorageError, Writer, files, inherited};
 use crate::checkpoints;
 
 /// Unsynced changes outside of the segments.
@@ -27,6 +27,8 @@ pub(super) struct Unsynced {
     pub(super) files: bool,
     /// `leader-epoch-checkpoint` was written.
     pub(super) epochs: bool,
+    /// The previous process may have failed to sync the leader epochs or a producer snapshot. See [`inherited`].
+    pub(super) is_inherited: bool,
 }
 
 impl Log {
@@ -207,6 +209,13 @@ impl Log {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             file => file?.sync_data(),
         };
+        if unsynced.is_inherited {
+            inherited::rewrite_lost_pages_of(&self.partition_dir, files::EPOCHS)?;
+            // Recovery has written all later snapshots anew.
+            if let Some(first) = snapshots.first() {
+                inherited::rewrite_lost_pages_of(&self.partition_dir, &files::name(*first, files::SNAPSHOT))?;
+            }
+        }
         if unsynced.epochs {
             sync_file(files::EPOCHS)?;
         }
@@ -232,6 +241,6 @@ impl Log {
 
 impl Writer {
     pub(super) fn take_unsynced(&mut self) -> Unsynced {
-        std::mem::replace(&mut self.unsynced, Unsynced { name: false, files: false, epochs: false })
+        std::mem::take(&mut self.unsynced)
     }
 }

@@ -125,6 +125,8 @@ struct LoadedLog {
     producers: Option<Producers>,
     /// The producer state at the end of the most recent flushed segment whose `.txnindex` was rebuilt.
     replayed: Option<Producers>,
+    /// True if the previous process may have failed to sync the files.
+    is_inherited: bool,
 }
 
 impl Opening<'_> {
@@ -139,6 +141,9 @@ impl Opening<'_> {
         self.log.end = plan.end;
         plan.steps.iter().try_for_each(|step| self.apply(step))?;
 
+        if !self.options.clean {
+            self.inherit_unsynced()?;
+        }
         self.log.epochs.truncate_from_end(plan.end);
         let start = self.log.start.settle(self.options, self.log.segments[0].base, &self.log.epochs);
         self.restore_first_epochs(start)?;
@@ -152,6 +157,21 @@ impl Opening<'_> {
         }
         self.complete_producers()?;
         Ok((self.log, start))
+    }
+
+    /// Marks the records above the recovery point as [inherited](super::inherited).
+    fn inherit_unsynced(&mut self) -> io::Result<()> {
+        self.log.is_inherited = true;
+        let recovery_point = self.options.recovery_point;
+        let mut end = self.log.end;
+        for segment in self.log.segments.iter().rev() {
+            if end <= recovery_point {
+                break;
+            }
+            segment.inherit_from(recovery_point)?;
+            end = segment.base;
+        }
+        Ok(())
     }
 
     fn index_of(&self, base: Offset) -> usize {
@@ -276,7 +296,12 @@ impl Log {
                 deleted_files: loaded.deleted_files,
                 last_flush: now,
                 // A clean shutdown has synced the leader epochs and the name of the directory.
-                unsynced: Unsynced { name: !options.clean, files: true, epochs: !options.clean },
+                unsynced: Unsynced {
+                    name: !options.clean,
+                    files: true,
+                    epochs: !options.clean,
+                    is_inherited: loaded.is_inherited,
+                },
                 ..Writer::default()
             }),
             durability: Durability::new(recovery_point, options.checkpoints),
@@ -288,6 +313,7 @@ impl Log {
             is_retention_urgent: AtomicBool::new(false),
             source_start: 0.into(),
             damage: loaded.damage,
+            has_inherited_bytes: AtomicBool::new(loaded.is_inherited),
             failure: OnceLock::new(),
             config: ArcSwap::from_pointee(options.config),
         };

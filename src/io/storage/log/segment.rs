@@ -1,6 +1,7 @@
 //! A segment: its `.log` file, its indexes, and the state kept in memory (`LogSegment`).
 
 use std::io;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -26,7 +27,7 @@ use super::txn_index::{self, AbortedTxn};
 pub(super) struct Segment {
     /// The base offset, which appears in the file names. The first record can have a higher offset.
     pub(super) base: Offset,
-    files: SegmentFiles,
+    pub(super) files: SegmentFiles,
     /// The `.log` file, opened on demand.
     file: CachedFile,
     /// The size of all complete batches, in bytes.
@@ -51,6 +52,8 @@ pub(super) struct Segment {
     pub(super) may_have_blocks_ahead: AtomicBool,
     pub(super) condition: Arc<Mutex<Condition>>,
     pub(super) positions: Mutex<Positions>,
+    /// The [inherited](super::inherited) bytes that have not been compared with the disk yet. Locked while some are.
+    pub(super) inherited: Mutex<Range<u64>>,
 }
 
 const UNKNOWN: i64 = i64::MIN;
@@ -147,6 +150,7 @@ impl Segment {
             first_timestamp: AtomicI64::new(UNKNOWN),
             may_have_blocks_ahead: true.into(),
             positions: Mutex::default(),
+            inherited: Mutex::default(),
         }
     }
 
@@ -376,6 +380,7 @@ impl Segment {
     /// Syncs the records and aborted transactions. Skips the offset and time indexes, which recovery rebuilds for the
     /// active segment.
     pub(super) fn sync_records(&self) -> io::Result<()> {
+        self.rewrite_lost_pages()?;
         sync_unless_missing(self.file_uncached())?;
         if self.has_txns.load(Ordering::Acquire) {
             sync_unless_missing(self.open(TXN_INDEX))?;
@@ -542,6 +547,10 @@ impl Segment {
             is_sound &= unless_corrupt(txn_index::truncate(&self.path(TXN_INDEX), end))?.is_some();
         }
         self.positions.lock().clear();
+        // Wait for a running comparison with the disk, which could otherwise write removed bytes back.
+        let mut inherited = self.inherited.lock();
+        inherited.end = inherited.end.min(size);
+        drop(inherited);
         file.set_len(size)?;
         self.set_size(size);
         let last = self.times.read().last();

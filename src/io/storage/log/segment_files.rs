@@ -93,6 +93,17 @@ impl SegmentFiles {
         }
     }
 
+    /// Calls `work` with the path of a file, and blocks renames meanwhile. Does nothing if the segment is deleted.
+    pub(super) fn unless_deleted(
+        &self,
+        extension: &str,
+        work: impl FnOnce(PathBuf) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let state = self.state.read();
+        let State::Live(temp_suffix) = *state else { return Ok(()) };
+        self.partition_dir.open(&format!("{}{temp_suffix}", files::name(self.base, extension)), work)
+    }
+
     /// The modification time of the `.log` file.
     pub(super) fn modified(&self) -> io::Result<Timestamp> {
         self.open(LOG, File::open_read)?.modified()

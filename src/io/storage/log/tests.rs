@@ -11,6 +11,7 @@ mod crashes;
 mod damage;
 mod diverging;
 mod empty_batches;
+mod failed_syncs;
 mod head;
 mod keyed;
 mod kit;

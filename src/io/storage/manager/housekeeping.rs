@@ -217,8 +217,11 @@ impl LogManager {
     /// Syncs the sealed (no longer active) segments in a log directory, like Kafka's `flush-log` task. Called
     /// periodically, from a separate thread that may block for a long time. One thread syncs them all, to avoid
     /// overloading the disk when many segments roll at once.
+    ///
+    /// After a crash, the first call also writes the records again that a failed sync has left only in the page cache.
     pub fn flush_sealed_in(&self, dir: &Arc<LogDir>) {
         if dir.disk().has_unflushed.take() {
+            self.for_logs(dir, Log::may_have_lost_pages, |log, _| log.rewrite_lost_pages());
             self.for_logs(dir, Log::has_unflushed_segments, |log, _| {
                 log.flush_sealed()?;
                 // A flush does not count if the log was truncated meanwhile, so check again.

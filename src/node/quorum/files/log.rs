@@ -65,6 +65,8 @@ impl MetadataLog {
         // short, and the whole cluster depends on it.
         let options = OpenOptions { topic_id: Some(Uuid::METADATA_TOPIC), ..OpenOptions::new(dir, config) };
         let log = Log::open(options, now)?;
+        // No background task does this for the metadata log.
+        log.rewrite_lost_pages()?;
         log.set_high_watermark(log.end_offset());
         Ok(Self { log: Arc::new(log) })
     }
@@ -183,19 +185,40 @@ impl MetadataLog {
 
 #[cfg(test)]
 mod tests {
+    use host::simulation::{DiskFaults, World};
     use model::batch::{BatchBuilder, BatchSettings};
 
     use super::*;
+
+    fn append_first_batch(log: &MetadataLog) {
+        let settings = BatchSettings { base_offset: Offset(0), leader_epoch: LeaderEpoch(1), ..Default::default() };
+        let mut batch = BatchBuilder::new(settings);
+        batch.append(None, Some(b"value"), &[], host::clock::now());
+        log.append(batch.build().unwrap()).unwrap();
+    }
+
+    #[test]
+    fn a_batch_whose_sync_has_failed_is_written_again_when_the_log_is_opened() {
+        let world = World::new(seed::get());
+        let machine = world.add_machine("node");
+        let open = || MetadataLog::open(Path::new("/log"), &MetadataLogConfig::default(), host::clock::now()).unwrap();
+        let segment = "/log/00000000000000000000.log";
+        machine.inspect(|| append_first_batch(&open()));
+        machine.set_disk_faults(DiskFaults { sync_errors: 1.0, ..DiskFaults::default() });
+        let failing = async move { host::fs::File::open_read(segment).unwrap().sync_data().is_err() };
+        assert_eq!(world.run(&machine, std::time::Duration::from_secs(60), failing), Some(true));
+        machine.inspect(|| {
+            assert_eq!(open().end(), Offset(1));
+            assert_eq!(host::fs::read_uncached(segment).unwrap(), host::fs::read(segment).unwrap());
+        });
+    }
 
     #[test]
     fn a_segment_that_is_sealed_below_the_start_is_deleted() {
         let dir = tempfile::tempdir().unwrap();
         let now = host::clock::now();
         let log = MetadataLog::open(&dir.path().join(crate::METADATA_DIR), &MetadataLogConfig::default(), now).unwrap();
-        let settings = BatchSettings { base_offset: Offset(0), leader_epoch: LeaderEpoch(1), ..Default::default() };
-        let mut batch = BatchBuilder::new(settings);
-        batch.append(None, Some(b"value"), &[], now);
-        log.append(batch.build().unwrap()).unwrap();
+        append_first_batch(&log);
         log.publish_end();
         log.delete_before(log.end(), now).unwrap();
         log.log.roll(now).unwrap();

@@ -158,6 +158,57 @@ fn faults_hit_the_process_and_not_an_inspection() {
 }
 
 #[test]
+fn bytes_whose_sync_has_failed_outlast_a_reboot_only_if_they_are_written_again() {
+    for is_rewritten in [false, true] {
+        let (world, machine) = one_machine(1);
+        let written = [[1; 5_000], [2; 5_000]].concat();
+        let on_disk = [[1; 5_000], [0; 5_000]].concat();
+        machine.inspect(|| fs::write_atomically("/log", &[1; 5_000])).unwrap();
+        machine.set_disk_faults(DiskFaults { sync_errors: 1.0, ..DiskFaults::default() });
+        let append = || {
+            let file = File::open_rw("/log").unwrap();
+            file.write_all_at(&[2; 5_000], 5_000).unwrap();
+            file.sync_data().unwrap_err();
+        };
+        run(&world, &machine, append).unwrap();
+        machine.inspect(|| {
+            assert!(fs::read("/log").unwrap() == written);
+            assert!(fs::read_uncached("/log").unwrap() == on_disk);
+            if is_rewritten {
+                fs::rewrite_lost_pages("/log", 5_000..u64::MAX).unwrap();
+            }
+            File::open_rw("/log").unwrap().sync_data().unwrap();
+        });
+        machine.power_off();
+        assert!(machine.inspect(|| fs::read("/log")).unwrap() == if is_rewritten { written } else { on_disk });
+    }
+}
+
+#[test]
+fn pages_that_the_disk_has_are_not_written_again() {
+    let (world, machine) = one_machine(1);
+    machine.inspect(|| fs::replace("/log", &[1; 10_000])).unwrap();
+    machine.set_disk_faults(DiskFaults { write_errors: 1.0, ..DiskFaults::default() });
+    run(&world, &machine, || fs::rewrite_lost_pages("/log", 0..u64::MAX)).unwrap().unwrap();
+}
+
+#[test]
+fn a_write_that_finds_nfs_full_is_not_repeated() {
+    for is_nfs in [false, true] {
+        let (world, machine) = one_machine(1);
+        machine.set_disk_faults(DiskFaults { capacity: Some(50_000), is_nfs, ..DiskFaults::default() });
+        let append = || {
+            let reserve = fs::Reserve::adopt("/reserve".into()).unwrap();
+            reserve.resize(49_000).unwrap();
+            let file = File::create_new("/log").unwrap();
+            file.write_all_at(&[1; 1_000], 0).unwrap();
+            file.write_all_at(&[2; 1_000], 1_000).map_err(|error| fs::is_out_of_space(&error))
+        };
+        assert_eq!(run(&world, &machine, append).unwrap(), if is_nfs { Err(false) } else { Ok(()) });
+    }
+}
+
+#[test]
 fn a_slow_sync_keeps_the_turn_of_its_caller() {
     let (world, machine) = one_machine(1);
     machine.set_disk_faults(DiskFaults { sync_delay: Delay::up_to(1_000), ..DiskFaults::default() });

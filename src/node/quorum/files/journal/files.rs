@@ -66,7 +66,8 @@ impl FileOrder {
 }
 
 impl Files {
-    /// Opens the files of a directory, and returns the entries that have not been truncated.
+    /// Opens the files of a directory, and returns the entries that have not been truncated. They are on disk when this
+    /// returns, even if the previous process was killed before its last sync, or that sync has failed.
     pub(super) fn open(dir: &Path, roll: u64) -> io::Result<(Self, BTreeMap<u64, Entry>)> {
         let mut all = VecDeque::new();
         let mut found: BTreeMap<u64, Entry> = BTreeMap::new();
@@ -76,11 +77,14 @@ impl Files {
             let file = File::open_rw(&path)?;
             let mut last = 0;
             let len = read_chunks(&path, &file, at + 1 == total, |chunk| last = last.max(chunk.apply(&mut found)))?;
+            host::fs::rewrite_lost_pages(&path, 0..len)?;
+            file.sync_data()?;
             all.push_back(JournalFile { path, len, last });
             if let FileOrder::Numbered(number) = order {
                 next = number.saturating_add(1);
             }
         }
+        host::fs::sync_dir(dir)?;
         Ok((Self { dir: dir.to_owned(), roll, all, next, open: None, deferred: Vec::new() }, found))
     }
 

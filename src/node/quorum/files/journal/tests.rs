@@ -1,5 +1,8 @@
 //! Random operations on a journal, which is reopened after every step, sometimes after a torn write.
 
+use std::time::Duration;
+
+use host::simulation::{DiskFaults, World};
 use model::{LeaderEpoch, Offset};
 use openraft::EntryPayload;
 use seed::Dice;
@@ -103,4 +106,25 @@ fn a_reopened_journal_has_the_expected_entries_after_random_operations() {
         eprintln!("seed {seed}");
         history(seed);
     }
+}
+
+#[test]
+fn an_entry_whose_sync_has_failed_is_on_disk_once_the_journal_is_opened_again() {
+    let world = World::new(seed::get());
+    let machine = world.add_machine("node");
+    let open = || Journal::open(Path::new("/"), Model::default().base()).unwrap();
+    let blank = |index| vec![Entry { log_id: log_id(1, index), payload: EntryPayload::Blank }];
+    let own = machine.clone();
+    let failing = async move {
+        let journal = open();
+        journal.append(blank(0)).unwrap();
+        own.set_disk_faults(DiskFaults { sync_errors: 1.0, ..DiskFaults::default() });
+        journal.append(blank(1)).is_err()
+    };
+    assert_eq!(world.run(&machine, Duration::from_secs(60), failing), Some(true));
+
+    let entries = || machine.inspect(|| Model::of(&open()).entries);
+    assert_eq!(entries(), [log_id(1, 0), log_id(1, 1)]);
+    machine.power_off();
+    assert_eq!(entries(), [log_id(1, 0), log_id(1, 1)]);
 }
