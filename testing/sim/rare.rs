@@ -38,6 +38,7 @@ events! {
     LossReported "a replica reports dropped records", logged "committed records are dropped";
     Rot "a disk damages committed records";
     RotEverywhere "three replicas of a partition are damaged at once";
+    RotWithAborted "a batch is damaged together with its index of aborted transactions";
     ReadRefused "a disk refuses to read a segment", logged "the disk has refused a read";
     Salvaged "a file that was unreadable gives its records back", logged "a file that was unreadable";
     MetadataUnreadable "a file of the metadata log becomes unreadable";
@@ -55,6 +56,7 @@ events! {
     CrashAfterCut "a node loses links, and then crashes";
     TwoLeaders "a deposed leader still leads";
     TornSegment "recovery cuts off a torn batch", logged "truncating invalid bytes";
+    LostPagesRewritten "a start writes pages again that a failed sync has lost", logged "wrote bytes again";
     LostSegmentEnd "recovery finds a hole before a segment", logged "the previous segment has lost its last records";
     ShorterAfterCrash "a replica returns without records that it had committed";
     BrokerWiped "a broker loses its disks";

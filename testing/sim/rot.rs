@@ -94,6 +94,11 @@ pub fn strike(cluster: &mut Cluster, first: i32, victim: Victim, dice: &mut Dice
             others.filter(|it| it.name() != node.machine.name()).for_each(|it| node.machine.reset_connections(it));
             cluster.journal.tell("fault", format_args!("{wound} on node {victim}"));
             cluster.journal.count(Rare::Rot);
+            let index = txn_index_of(&wound.path);
+            if !dice.one_in(3) && node.machine.inspect(|| damage_file(node, &index, dice)).is_ok() {
+                cluster.journal.tell("fault", format_args!("{} on node {victim} is damaged", index.display()));
+                cluster.journal.count(Rare::RotWithAborted);
+            }
             cluster.node(victim).wounds.insert(key, wound);
         }
     }
@@ -110,17 +115,30 @@ fn damage_derived_file(node: &Node, dir: &Path, dice: &mut Dice) -> io::Result<O
     let oldest = files.iter().find(|it| it.name.ends_with(".snapshot")).map(|it| it.name.clone());
     files.retain(|it| Some(&it.name) != oldest.as_ref());
     let Some(file) = files.get(dice.below(files.len().max(1) as u64) as usize) else { return Ok(None) };
-    // A reader believes any well-formed entry of a `.txnindex` until its segment is checked.
-    let is_believed = file.name.ends_with(".txnindex");
-    if dice.one_in(4) {
-        drop(node.machine.spoil(&file.path, dice.below(file.len))?);
-    } else if !is_believed && dice.one_in(4) {
-        fs::remove_file(&file.path)?;
-    } else {
-        let at = if is_believed { 0 } else { dice.below(file.len) };
-        File::open_rw(&file.path)?.write_all_at(&[fs::read(&file.path)?[at as usize] ^ 1 << dice.below(8)], at)?;
-    }
+    damage_file(node, &file.path, dice)?;
     Ok(Some(file.path.clone()))
+}
+
+/// Damages an index or a producer snapshot. Fails if the file is missing or empty.
+fn damage_file(node: &Node, path: &Path, dice: &mut Dice) -> io::Result<()> {
+    let len = fs::metadata_len(path)?;
+    if len == 0 {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    // A reader believes any well-formed entry of a `.txnindex` until its segment is checked.
+    let is_believed = path.extension().is_some_and(|extension| extension == "txnindex");
+    if dice.one_in(4) {
+        node.machine.spoil(path, dice.below(len)).map(drop)
+    } else if !is_believed && dice.one_in(4) {
+        fs::remove_file(path)
+    } else {
+        let at = if is_believed { 0 } else { dice.below(len) };
+        File::open_rw(path)?.write_all_at(&[fs::read(path)?[at as usize] ^ 1 << dice.below(8)], at)
+    }
+}
+
+fn txn_index_of(segment: &Path) -> PathBuf {
+    segment.with_extension("txnindex")
 }
 
 /// Returns a partition's offset in the checkpoint file `name` beside its directory, or 0.
@@ -137,7 +155,13 @@ fn draw(dir: &Path, id: &TopicPartition, dice: &mut Dice) -> io::Result<Option<W
     let files =
         fs::list_dir(dir)?.into_iter().filter_map(|it| Some((it.name.strip_suffix(".log")?.parse().ok()?, it.path)));
     let segments: Vec<(i64, PathBuf)> = files.collect();
-    let number = dice.below(segments.partition_point(|(base, _)| *base < committed).max(1) as u64) as usize;
+    let mut numbers = Vec::from_iter(0..segments.partition_point(|(base, _)| *base < committed).max(1));
+    // Prefer the segments with aborted transactions, so that a batch is often damaged together with their index.
+    let has_aborted = |number: &usize| segments.get(*number).is_some_and(|(_, path)| fs::exists(txn_index_of(path)));
+    if numbers.iter().any(has_aborted) && dice.one_in(2) {
+        numbers.retain(has_aborted);
+    }
+    let number = numbers[dice.below(numbers.len() as u64) as usize];
     let Some((base, path)) = segments.get(number).cloned() else { return Ok(None) };
     let (good, mut batches, mut position) = (fs::read(&path)?, Vec::new(), 0);
     for batch in Batches::new(&good).map_while(Result::ok).take_while(|it| it.base_offset().0 < committed) {
