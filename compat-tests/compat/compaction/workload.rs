@@ -133,7 +133,8 @@ impl Workload {
             BatchSpec("lag", 239 * 60 + 20, Codec::None, None, "a=5"),
             BatchSpec("overdue", 0, Codec::None, None, "a=1 b=1"),
             BatchSpec("overdue", 10, Codec::Snappy, None, "a=2 c-"),
-            BatchSpec("overdue", 20, Codec::None, None, "a=3"),
+            // This record is ten minutes old. If it were overdue, only Ottla would roll its segment and compact it.
+            BatchSpec("overdue", 239 * 60 + 50, Codec::None, None, "a=3"),
             BatchSpec("both", 0, Codec::None, None, "a=1 b=1 old=1"),
             BatchSpec("both", 10, Codec::None, None, "a=2"),
             BatchSpec("both", 200 * 60, Codec::None, idle(0), "a=3 b=2"),

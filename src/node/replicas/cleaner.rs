@@ -146,7 +146,7 @@ async fn clean_one(
     let manager = &replicas.logs;
     let logs = manager.clone();
     let job = host::task::blocking(move || {
-        logs.roll_coordinator_logs(host::clock::now());
+        logs.roll_for_compaction(host::clock::now());
         logs.clean_filthiest(settings, host::clock::now())
     })
     .await?;

@@ -63,6 +63,16 @@ impl Log {
         }
     }
 
+    /// Adopts the log start offset of the log that this one replicates, if that trims all records of this log. Call it
+    /// before appending what was read along with `start`, so that the append rolls and the trimmed bytes can be deleted.
+    pub fn follow_full_trim(&self, start: Offset) -> Result<(), StorageError> {
+        if start != self.end_offset() || start == self.start_offset() {
+            return Ok(());
+        }
+        // Only committed records are trimmed, so the other log's high watermark is at least `start`.
+        self.follow(start, start)
+    }
+
     /// Removes all records from `offset` on, including the whole batch that contains `offset`. Returns false if
     /// `offset` is at or above the log end offset. A tiered log that has no segment for `offset` loses all records.
     ///

@@ -98,7 +98,9 @@ impl Log {
                 if bytes.is_empty() {
                     CopyStep::NotReady
                 } else {
-                    self.append_copy(&bytes, current.start_offset(), now)?
+                    let start = current.start_offset();
+                    self.follow_full_trim(start).map_err(CopyError::Future)?;
+                    self.append_copy(&bytes, start, now)?
                 }
             }
         };

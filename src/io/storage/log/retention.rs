@@ -34,7 +34,7 @@ impl Log {
         let is_urgent = self.is_retention_urgent.swap(false, Ordering::AcqRel);
         let config = self.config();
         let is_follower = config.is_replicated && !self.is_leading.load(Ordering::Acquire);
-        if is_follower && self.is_active_trimmed() {
+        if self.is_active_trimmed() {
             self.roll(now)?;
         }
         let deleted = self.delete_before_start(now)?;

@@ -62,8 +62,30 @@ impl Log {
         self.roll(now)
     }
 
-    /// Rolls if the active segment is too full or too old for the next append. That append has size `bytes`, offsets
-    /// from `first` to `last`, and timestamps up to `newest`.
+    /// Rolls an active segment that begins with a batch older than `max.compaction.lag.ms`, so that it can be compacted
+    /// even if nothing more is appended.
+    ///
+    /// This happens at most once in each such period. Records with old timestamps, as from a backfill, are overdue as
+    /// soon as they arrive, and each roll makes the cleaner read the whole log. No record waits for longer than the
+    /// period because of this limit, since it has arrived after the previous roll.
+    pub(crate) fn roll_if_overdue(&self, now: Timestamp) -> Result<(), StorageError> {
+        let max_lag_ms = self.config.load().max_compaction_lag_ms;
+        let last_roll = *self.compaction.last_overdue_roll.lock();
+        // The time since the last roll is negative if the clock was set back.
+        let has_just_rolled = last_roll.is_some_and(|last| (0..max_lag_ms).contains(&(now.0 - last.0)));
+        if has_just_rolled || !self.compaction().is_active_overdue(now) {
+            return Ok(());
+        }
+        let base = self.view.end().base;
+        self.roll_to_free_space(1, now)?;
+        if self.view.end().base != base {
+            *self.compaction.last_overdue_roll.lock() = Some(now);
+        }
+        Ok(())
+    }
+
+    /// Rolls if the active segment is too full or too old for the next append, or if all its records are trimmed. That
+    /// append has size `bytes`, offsets from `first` to `last`, and timestamps up to `newest`.
     pub(super) fn roll_if_needed(
         &self,
         writer: &mut Writer,
@@ -84,11 +106,11 @@ impl Log {
         // Roll if `last` is too far from the base offset: the indexes store relative offsets in 31 bits.
         let offset_overflows = last.0 - active.base.0 > i64::from(i32::MAX);
         let is_index_full = size > 0 && active.is_index_full(config.segment_index_bytes);
-        // If space is low, roll an active segment whose records are all below the log start offset. That segment can
-        // then be deleted, whereas a single new record in it would keep all of it on the disk.
-        let volume = &self.disk.volume;
-        let lacks_space = size > volume.max_segment_bytes() || (volume.is_low_on_space() && self.is_active_trimmed());
-        if size + bytes > config.segment_bytes || is_old || is_index_full || offset_overflows || lacks_space {
+        let lacks_space = size > self.disk.volume.max_segment_bytes();
+        let is_full = size + bytes > config.segment_bytes || is_index_full || offset_overflows || lacks_space;
+        // Also roll an active segment whose records are all below the log start offset. That segment can then be
+        // deleted, whereas a single new record in it would keep all of it on the disk.
+        if is_full || is_old || self.is_active_trimmed() {
             // Start the new segment at the log end offset even if `first` is higher, because recovery would mistake a
             // gap between segments for lost records. Start it at `first` only if `last` would otherwise be too far from
             // the base offset to fit in the indexes.

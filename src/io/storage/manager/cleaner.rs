@@ -73,22 +73,22 @@ const BACKOFF: Duration = Duration::from_secs(15);
 const MIN_COORDINATOR_SEGMENT: u64 = 1 << 20;
 
 impl LogManager {
-    /// Rolls the active segment of a coordinator's log once that segment is larger than all sealed segments together.
+    /// Rolls the active segments that should not wait for an append, because the active segment is never compacted.
     ///
-    /// A new coordinator replays its whole log, and the active segment is never compacted. Rolling early keeps the log
-    /// within a small multiple of the live state. If compaction frees nothing, each new segment grows twice as large as
-    /// the previous one, so rolls stay rare.
+    /// Any compacted log is rolled when it exceeds `max.compaction.lag.ms`, which may be a deadline for erasure.
     ///
-    /// The segment is also rolled when it exceeds `max.compaction.lag.ms`, even if nothing is appended.
-    pub fn roll_coordinator_logs(&self, now: Timestamp) {
+    /// A coordinator's log is also rolled once its active segment is larger than all sealed segments together. A new
+    /// coordinator replays its whole log, and rolling early keeps the log within a small multiple of the live state. If
+    /// compaction frees nothing, each new segment grows twice as large as the previous one, so rolls stay rare.
+    pub fn roll_for_compaction(&self, now: Timestamp) {
         for (at, hosted) in self.compacted_unless(|log| log.compaction().is_blocked()) {
-            if !at.topic.is_internal() {
-                continue;
+            let log = &hosted.log;
+            let mut rolled = log.roll_if_overdue(now);
+            if rolled.is_ok() && at.topic.is_internal() {
+                let sealed_bytes = log.size().saturating_sub(log.active_bytes());
+                rolled = log.roll_to_free_space(sealed_bytes.max(MIN_COORDINATOR_SEGMENT), now);
             }
-            let sealed_bytes = hosted.log.size().saturating_sub(hosted.log.active_bytes());
-            let is_overdue = hosted.log.compaction().is_active_overdue(now);
-            let min_bytes = if is_overdue { 1 } else { sealed_bytes.max(MIN_COORDINATOR_SEGMENT) };
-            if let Err(error) = hosted.log.roll_to_free_space(min_bytes, now) {
+            if let Err(error) = rolled {
                 self.handle_error(&at, &hosted, &error);
             }
         }

@@ -43,17 +43,13 @@ impl Partition {
     ) -> Result<(), FollowerError> {
         self.while_following(epoch, || {
             let log = self.log();
+            let before = log.high_watermark();
             if !fetched.bytes.is_empty() {
-                // If the disk is low on space, raise the log start offset before appending. That may make the whole
-                // active segment deletable, which it would no longer be once it held the new records.
-                if log.disk().volume.is_low_on_space() {
-                    log.follow(fetched.log_start, log.high_watermark())?;
-                }
+                log.follow_full_trim(fetched.log_start)?;
                 log.set_mirrored_tail(self.is_compacted_copy(&log))?;
                 log.append_fetched(fetched.bytes, fetched.log_start, epoch, now)?;
                 self.log_dir_move.wake();
             }
-            let before = log.high_watermark();
             log.follow(fetched.log_start, fetched.high_watermark)?;
             if log.high_watermark() > before {
                 self.consumer_fetches.on_new_records(&log);

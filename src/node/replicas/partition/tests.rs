@@ -187,6 +187,23 @@ fn a_follower_starts_again_only_if_the_leader_has_deleted_all_that_it_has() {
     assert_eq!(append(Offset(1)), (true, 1, 3));
 }
 
+#[test]
+fn a_follower_rolls_if_it_learns_of_a_trim_together_with_the_next_record() {
+    let (case, epoch) = (Case::new(), LeaderEpoch(EPOCH.0 + 1));
+    case.append();
+    case.partition.become_follower(epoch);
+    let log = case.partition.log();
+    assert_eq!(log.high_watermark(), Offset(0), "the follower should not know yet that its record is committed");
+    let settings = BatchSettings { base_offset: Offset(1), leader_epoch: epoch, ..BatchSettings::default() };
+    let mut batch = BatchBuilder::new(settings);
+    batch.append(None, Some(b"new"), &[], Timestamp(1));
+    let bytes = batch.build().unwrap().to_vec();
+    let fetched = FetchedRecords { bytes: &bytes, high_watermark: Offset(1), log_start: Offset(1) };
+    case.partition.append_as_follower(epoch, &fetched, Timestamp(1)).unwrap();
+    log.delete_before_start(Timestamp(1)).unwrap();
+    assert_eq!(log.size(), bytes.len() as u64);
+}
+
 impl Case {
     fn with_follower_in_sync() -> Self {
         let case = Self::new();

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::SeqCst};
 
 use host::sync::Mutex;
 use host::troubles::Held;
-use model::Offset;
+use model::{Offset, Timestamp};
 
 #[derive(Debug, Default)]
 pub struct CompactionState {
@@ -21,6 +21,8 @@ pub struct CompactionState {
     is_paused: AtomicBool,
     /// Set if a compaction failed on corrupt records; the cleaner skips this log until a repair or a restart.
     uncleanable: Mutex<Option<Held>>,
+    /// When the active segment was last rolled because of `max.compaction.lag.ms`.
+    pub last_overdue_roll: Mutex<Option<Timestamp>>,
 }
 
 impl CompactionState {

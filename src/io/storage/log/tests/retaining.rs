@@ -75,6 +75,37 @@ fn delete_records_raises_the_log_start_offset() {
 }
 
 #[test]
+fn a_trim_to_the_end_deletes_the_active_segment_whether_or_not_an_append_follows() {
+    for has_append in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let log = filled(&dir, LogConfig { retention_ms: -1, ..LogConfig::default() }, 3);
+        log.set_high_watermark(Offset(3));
+        log.increment_log_start_offset(Offset(2)).unwrap();
+        assert_eq!((log.enforce_retention(NOW).unwrap(), log.segment_count()), (0, 1), "one record is left");
+        log.increment_log_start_offset(Offset(3)).unwrap();
+        if has_append {
+            append(&log, &["new"]);
+        }
+        assert_eq!(log.enforce_retention(NOW).unwrap(), 1, "{has_append}");
+        assert_eq!((log.first_segment_base(), log.size() > 0), (Offset(3), has_append));
+    }
+}
+
+#[test]
+fn a_future_log_rolls_if_it_learns_of_a_trim_together_with_the_next_record() {
+    let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+    let [current, future] = dirs.each_ref().map(|dir| unclean(dir, LogConfig::default()));
+    append(&current, &["trimmed"]);
+    future.copy_from(&current, 1 << 20, NOW).unwrap();
+    current.set_high_watermark(Offset(1));
+    current.increment_log_start_offset(Offset(1)).unwrap();
+    append(&current, &["new"]);
+    future.copy_from(&current, 1 << 20, NOW).unwrap();
+    future.delete_before_start(NOW).unwrap();
+    assert_eq!((future.first_segment_base(), future.end_offset()), (Offset(1), Offset(2)));
+}
+
+#[test]
 fn a_truncated_log_ends_at_the_requested_offset() {
     for to in [0, 1, 23, 24, 25, 60, 99, 100, 120] {
         let dir = tempfile::tempdir().unwrap();

@@ -245,7 +245,7 @@ fn the_log_of_a_coordinator_stays_near_the_size_of_its_live_state() {
         for log in [&offsets, &transactions, &table] {
             put(log, "k", &value);
         }
-        logs.roll_coordinator_logs(now());
+        logs.roll_for_compaction(now());
         while compact(&logs).is_some() {}
         assert!(offsets.size() < 3 << 19, "{}", offsets.size());
     }
@@ -274,8 +274,42 @@ fn a_maximum_lag_has_all_committed_offsets_compacted_without_a_write() {
     assert_eq!((bytes, compact(&logs)), (2 * log.size(), None));
 
     put(&log, "k", "active");
-    logs.roll_coordinator_logs(now().plus_ms(-60_000));
+    logs.roll_for_compaction(now().plus_ms(-60_000));
     assert!(log.active_bytes() > 0);
-    logs.roll_coordinator_logs(now().plus_ms(2000));
+    logs.roll_for_compaction(now().plus_ms(2000));
     assert_eq!(log.active_bytes(), 0);
+}
+
+#[test]
+fn a_maximum_lag_erases_a_replaced_value_from_an_idle_topic() {
+    let root = tempfile::tempdir().unwrap();
+    let logs = open(root.path(), 1);
+    let lagged = filled(&logs, "lagged", 0, LogConfig { max_compaction_lag_ms: 60_000, ..compacted(false) });
+    let usual = filled(&logs, "usual", 0, compacted(false));
+    for log in [&lagged, &usual] {
+        put(log, "k", "secret");
+        put(log, "k", "erased");
+    }
+    let has_secret = |log: &Log| {
+        let bytes = std::fs::read(log.dir().join("00000000000000000000.log")).unwrap();
+        bytes.windows(6).any(|window| window == b"secret")
+    };
+    logs.roll_for_compaction(now());
+    assert_eq!((compact(&logs), has_secret(&lagged)), (None, true));
+
+    let later = now().plus_ms(61_000);
+    logs.roll_for_compaction(later);
+    assert_eq!(compact(&logs).as_deref(), Some("lagged-0"));
+    assert_eq!((has_secret(&lagged), usual.segment_count()), (false, 1));
+
+    // Seen from `later`, this record is overdue when it arrives.
+    put(&lagged, "k", "backfilled");
+    logs.roll_for_compaction(later.plus_ms(59_000));
+    assert!(lagged.active_bytes() > 0, "a backfill should not cause a compaction for each record");
+    logs.roll_for_compaction(later.plus_ms(60_000));
+    assert_eq!(lagged.active_bytes(), 0);
+
+    let segments = lagged.segment_count();
+    logs.roll_for_compaction(later.plus_ms(600_000));
+    assert_eq!(lagged.segment_count(), segments, "an empty segment should not be rolled");
 }
