@@ -69,7 +69,14 @@ impl fmt::Display for Validity {
     }
 }
 
-fn now() -> u64 {
+/// Returns the expiry of a certificate in seconds since 1970; `None` if the certificate is malformed.
+pub(crate) fn end_of(certificate: &[u8]) -> Option<u64> {
+    let parsed = path_rules::parse(certificate).ok()?;
+    Some(parsed.tbs_certificate().validity().not_after.to_unix_duration().as_secs())
+}
+
+/// Returns the time in seconds since 1970.
+pub(crate) fn now() -> u64 {
     host::clock::now().0.unsigned_abs() / 1_000
 }
 

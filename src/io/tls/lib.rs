@@ -23,6 +23,7 @@ mod own_keys;
 mod path_rules;
 mod peer_wait;
 mod reload;
+mod resumption;
 mod server;
 mod settings;
 pub mod signatures;

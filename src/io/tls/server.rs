@@ -14,6 +14,7 @@ use rustls::{ServerConfig, ServerConnection};
 use crate::loaded::Roles;
 use crate::own_keys::OwnKeys;
 use crate::reload::Reloading;
+use crate::resumption::Sessions;
 use crate::settings::{JavaProperties, Settings, SslSettings};
 use crate::{PeerWait, SharedConfig, TlsError, TlsStream, stores, stream, verifier};
 
@@ -30,8 +31,10 @@ impl ServerTls {
         Reloading::shared(config, listener, Roles::SERVER).map(Self)
     }
 
-    async fn current(&self) -> io::Result<Arc<ServerConfig>> {
-        Ok(self.0.current().await.server.clone().ok_or(io::ErrorKind::Unsupported)?)
+    /// Returns the configuration and the session cache for one handshake.
+    async fn prepare(&self) -> io::Result<(Arc<ServerConfig>, Arc<Sessions>)> {
+        let config = self.0.current().await.server.clone().ok_or(io::ErrorKind::Unsupported)?;
+        Ok(Sessions::of_handshake(&config))
     }
 
     /// Performs the handshake with a client, and counts the waits for that client in `wait`. Has no timeout.
@@ -40,8 +43,11 @@ impl ServerTls {
     /// The handshake failed, or the client has disconnected.
     #[compiled_once]
     pub async fn accept(&self, stream: Stream, wait: &PeerWait) -> io::Result<TlsStream> {
-        let connection = ServerConnection::new(self.current().await?).map_err(io::Error::other)?;
-        stream::handshake(stream, connection.into(), wait).await
+        let (config, sessions) = self.prepare().await?;
+        let connection = ServerConnection::new(config).map_err(io::Error::other)?;
+        let stream = stream::handshake(stream, connection.into(), wait).await?;
+        stream.with_peer_chain(|chain| sessions.keep(chain));
+        Ok(stream)
     }
 
     /// As [`Self::accept`], for a protocol library such as an HTTP server. Also returns the client's certificate.
@@ -52,9 +58,12 @@ impl ServerTls {
         &self,
         stream: Stream,
     ) -> io::Result<(impl tokio::io::AsyncRead + tokio::io::AsyncWrite + Send + Unpin + use<>, Option<Vec<u8>>)> {
-        let handshake = tokio_rustls::TlsAcceptor::from(self.current().await?).accept(stream.into_io());
+        let (config, sessions) = self.prepare().await?;
+        let handshake = tokio_rustls::TlsAcceptor::from(config).accept(stream.into_io());
         let stream = cpu_bound_in(CpuQueue::Handshake, handshake).await?;
-        let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).map(|it| it.to_vec());
+        let chain = stream.get_ref().1.peer_certificates();
+        sessions.keep(chain);
+        let certificate = chain.and_then(<[_]>::first).map(|it| it.to_vec());
         Ok((stream, certificate))
     }
 }

@@ -8,6 +8,7 @@ use host::net::{Shutdown, Stream};
 use host::task::{CpuQueue, cpu_bound_in};
 use parking_lot::Mutex;
 use rustls::Connection;
+use rustls::pki_types::CertificateDer;
 
 use crate::PeerWait;
 
@@ -86,6 +87,13 @@ pub(crate) async fn handshake(stream: Stream, connection: Connection, wait: &Pee
     }
     let certificate = session.tls.lock().peer_certificates().and_then(|chain| chain.first()).map(|it| it.to_vec());
     Ok(TlsStream { read, write: WriteHalf(session), certificate })
+}
+
+impl TlsStream {
+    /// Calls `read` with the certificates of the peer, if it presented any.
+    pub(crate) fn with_peer_chain(&self, read: impl FnOnce(Option<&[CertificateDer<'_>]>)) {
+        read(self.write.0.tls.lock().peer_certificates());
+    }
 }
 
 impl TlsSession {

@@ -3,6 +3,7 @@
 pub(crate) mod forms;
 mod paths;
 mod renewal;
+mod resumption;
 
 use std::io::IoSlice;
 use std::net::Ipv4Addr;
