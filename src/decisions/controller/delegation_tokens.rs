@@ -1,5 +1,7 @@
 //! Delegation tokens (KIP-48, `DelegationTokenControlManager`).
 
+use std::collections::BTreeSet;
+
 use metadata::records::{DelegationTokenRecord, RemoveDelegationTokenRecord};
 use metadata::{Image, MetadataVersion, Record};
 use model::{ErrorCode, KafkaPrincipal, Timestamp};
@@ -95,6 +97,13 @@ pub(crate) fn expire_delegation_token(image: &Image, now: Timestamp, request: &C
 pub(crate) fn expired_tokens(image: &Image, now: Timestamp) -> Vec<Record> {
     let expired = image.delegation_tokens.values().filter(|token| is_expired(token, now));
     expired.take(MAX_EXPIRED).map(|token| removal(token)).collect()
+}
+
+/// Returns the records that remove the tokens of these principals. A token that one of them has only requested for
+/// another owner stays.
+pub(crate) fn remove_tokens_of(image: &Image, owners: &BTreeSet<String>) -> Vec<Record> {
+    let owned = image.delegation_tokens.values().filter(|token| owners.contains(&token.owner));
+    owned.map(|token| removal(token)).collect()
 }
 
 fn changeable<'a>(image: &'a Image, request: &ChangeDelegationToken) -> Result<&'a DelegationTokenRecord, ErrorCode> {

@@ -1,16 +1,20 @@
 //! SCRAM credentials of users (`ScramControlManager`, KIP-554).
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
 use metadata::records::{RemoveUserScramCredentialRecord, UserScramCredentialRecord};
 use metadata::{Image, MetadataVersion, Record};
-use model::ErrorCode;
+use model::{ErrorCode, KafkaPrincipal};
 use security::scram::{MAX_ITERATIONS, MIN_ITERATIONS, ScramCredential, ScramMechanism};
 
+use crate::delegation_tokens::remove_tokens_of;
 use crate::{AlterScramCredentials, ApiError, Decision, Reply, ScramDeletion, ScramUpsertion};
 
 /// Changes at most one credential of each user: if a request names a user twice, both changes are rejected.
+///
+/// A user whose last credential is deleted also loses its delegation tokens. Kafka keeps them, so there the user can go
+/// on logging in until they expire.
 pub(crate) fn alter_credentials(image: &Image, request: AlterScramCredentials) -> Decision {
     let is_supported = image.metadata_version().is_some_and(MetadataVersion::has_scram);
     // Box the records, because a record is large, and most entries of a large request are errors.
@@ -34,7 +38,28 @@ pub(crate) fn alter_credentials(image: &Image, request: AlterScramCredentials) -
     let mut records = Vec::new();
     let results = changes.into_iter().map(|(user, change)| (user, change.map(|record| records.push(*record))));
     let results = results.collect();
-    Decision::atomic(records, Reply::AlterScramCredentials(results))
+    let reply = Reply::AlterScramCredentials(results);
+    let removed_tokens = remove_tokens_of(image, &deleted_users(image, &records));
+    if removed_tokens.is_empty() {
+        return Decision::atomic(records, reply);
+    }
+    // A user may have more tokens than fit in one batch. Remove them first: if the controller fails in between, the
+    // user still exists, and the client can repeat the deletion.
+    Decision::of([removed_tokens, records].concat(), reply)
+}
+
+/// Returns the principals of the users whose last credential is deleted by `records`, which change each user only once.
+fn deleted_users(image: &Image, records: &[Record]) -> BTreeSet<String> {
+    let mut deleted = BTreeSet::new();
+    for record in records {
+        let Record::RemoveUserScramCredential(removed) = record else { continue };
+        let mut others = ScramMechanism::ALL.into_iter().filter(|other| *other as i8 != removed.mechanism);
+        let keeps_another = others.any(|other| image.scram.contains_key(&(other as i8, removed.name.clone())));
+        if !keeps_another {
+            deleted.insert(KafkaPrincipal::user(removed.name.as_str()).to_string());
+        }
+    }
+    deleted
 }
 
 fn delete(image: &Image, ScramDeletion { user, mechanism }: ScramDeletion) -> Result<Record, ApiError> {

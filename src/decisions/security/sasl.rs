@@ -53,8 +53,8 @@ pub struct AuthenticatedUser {
     pub name: String,
     /// The expiry time of the credential, in milliseconds since 1970; `None` if it never expires.
     pub expires_at_ms: Option<i64>,
-    /// True if the credential is a delegation token.
-    pub by_delegation_token: bool,
+    /// The id of the delegation token, if the credential is one.
+    pub delegation_token: Option<String>,
     /// The user's groups.
     pub groups: model::UserGroups,
 }
@@ -62,7 +62,7 @@ pub struct AuthenticatedUser {
 impl AuthenticatedUser {
     /// Returns a user whose credential does not expire.
     pub fn new(name: String) -> Self {
-        Self { name, expires_at_ms: None, by_delegation_token: false, groups: Default::default() }
+        Self { name, expires_at_ms: None, delegation_token: None, groups: Default::default() }
     }
 }
 

@@ -29,7 +29,7 @@ pub use client_settings::{channel_of_client, setting_with_file, strimzi_variable
 pub use error::{SaslProblem, SettingsError};
 pub use json_web_keys::{JsonWebKeys, KeySource, missing_keys};
 pub use login_settings::LoginSettings;
-pub use outbound::{controller_channel, inter_broker_channel};
+pub use outbound::{ScramIdentity, controller_channel, inter_broker_channel, own_scram_identities};
 pub use principal::{CertificateError, MappingRulesError, principal_mapper, principal_of_certificate};
 pub use sasl_listener::{KerberosRules, SaslListener};
 pub use tls::warn_once;

@@ -13,6 +13,7 @@ use crate::token_login::token_login;
 use crate::{SaslProblem, SettingsError, strimzi};
 
 const INTER_BROKER_MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
+const CONTROLLER_MECHANISM: &str = "sasl.mechanism.controller.protocol";
 
 /// Returns the channel builder for this node's connections to the inter-broker listener of other brokers. As in Apache
 /// Kafka, a JAAS login module without credentials is accepted. The builder then has a [`Login::Missing`], with which
@@ -54,8 +55,36 @@ pub(crate) fn client_channel(
 pub fn controller_channel(shared_config: &SharedConfig) -> Result<ChannelBuilder, SettingsError> {
     let config = shared_config.load_full();
     let Some(listener) = config.listeners.controller_names.first() else { return Ok(ChannelBuilder::default()) };
-    let login = login(&config, listener, "sasl.mechanism.controller.protocol", &strimzi::of_process())?;
+    let login = login(&config, listener, CONTROLLER_MECHANISM, &strimzi::of_process())?;
     channel(shared_config, listener, login)
+}
+
+/// What a SCRAM login depends on in the metadata.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ScramIdentity {
+    /// The name of a user.
+    User(String),
+    /// The id of a delegation token.
+    Token(String),
+}
+
+/// Returns the SCRAM users or tokens with which this node logs in to brokers and controllers.
+pub fn own_scram_identities(config: &NodeConfig) -> Vec<ScramIdentity> {
+    let to_brokers = (&config.listeners.inter_broker, INTER_BROKER_MECHANISM);
+    let to_controllers = config.listeners.controller_names.first().map(|listener| (listener, CONTROLLER_MECHANISM));
+    let mut identities = Vec::new();
+    for (listener, key) in std::iter::once(to_brokers).chain(to_controllers) {
+        let mechanism = config.value(key).and_then(Value::as_str).and_then(Mechanism::from_name);
+        if !matches!(mechanism, Some(Mechanism::Scram(_))) {
+            continue;
+        }
+        match login(config, listener, key, &Settings::default()) {
+            Ok(Some(Login::Password { user, .. })) => identities.push(ScramIdentity::User(user)),
+            Ok(Some(Login::DelegationToken { id, .. })) => identities.push(ScramIdentity::Token(id)),
+            _ => {}
+        }
+    }
+    identities
 }
 
 fn channel(config: &SharedConfig, listener: &str, login: Option<Login>) -> Result<ChannelBuilder, SettingsError> {

@@ -266,8 +266,10 @@ fn admit<S: Service>(
         refuse(Refusal::Connection, listener, peer, &"max.connections.per.ip is reached");
         return None;
     };
-    let info = PeerInfo { listener: Arc::clone(listener), peer, local, certificate, number: slot.number };
     let shared = Shared::new(registry, slot);
+    let closer = connection::Closer(Arc::downgrade(&shared));
+    let info =
+        PeerInfo { listener: Arc::clone(listener), peer, local, certificate, number: shared.slot.number, closer };
     if !is_evictable {
         registry.evict_if_full();
     }

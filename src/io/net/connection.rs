@@ -1,11 +1,11 @@
 //! One client connection: the state that its reader, its writer and the registry of open connections share.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
 
 use crate::activity::Activity;
 use crate::reader::Reader;
-use crate::registry::{Registry, Slot};
+use crate::registry::{Registry, Slot, close};
 use crate::responses::ResponseQueue;
 use crate::transport::{ReadHalf, WriteHalf};
 use crate::trials::Pass;
@@ -50,6 +50,19 @@ impl Drop for Shared {
     fn drop(&mut self) {
         self.set_partial_bytes(0);
         self.registry.remove(&self.slot);
+    }
+}
+
+/// Closes a connection from outside its tasks. It does not keep the connection open.
+#[derive(Clone, Debug, Default)]
+pub struct Closer(pub(crate) Weak<Shared>);
+
+impl Closer {
+    /// Closes the connection at once, and drops its pending responses. Does nothing if it has already ended.
+    pub fn close(&self, reason: &str) {
+        if let Some(connection) = self.0.upgrade() {
+            close(&connection, reason);
+        }
     }
 }
 

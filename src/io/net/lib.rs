@@ -34,6 +34,7 @@ mod transport;
 mod trials;
 mod writer;
 
+pub use connection::Closer;
 pub use frame::Frame;
 pub use limits::{DEFAULT_POOL_BYTES, Limits, SharedLimits};
 pub use memory_pool::Permit;

@@ -267,7 +267,7 @@ impl Registry {
     }
 }
 
-fn close(connection: &Shared, reason: &str) {
+pub(crate) fn close(connection: &Shared, reason: &str) {
     tracing::debug!(connection = connection.slot.number, reason, "closed");
     connection.responses.enter(Phase::Closed);
 }

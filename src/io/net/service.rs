@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use telemetry::RequestMetrics;
 
-use crate::Frame;
+use crate::{Closer, Frame};
 
 /// Handles requests.
 pub trait Service: Send + Sync + 'static {
@@ -110,6 +110,8 @@ pub struct PeerInfo {
     pub certificate: Option<Vec<u8>>,
     /// A number that identifies the connection, unique within its [`crate::Server`].
     pub number: u64,
+    /// Closes the connection, even while it is idle or waits for a response.
+    pub closer: Closer,
 }
 
 /// The result of [`Service::request`].

@@ -7,7 +7,7 @@ use metadata::Image;
 use model::acl::AclOperation;
 use replicas::MetadataCache;
 use requests::own_requests::own_session;
-use requests::{Authorization, CredentialStore, DelegationTokens, authorizer};
+use requests::{Authorization, CredentialStore, DelegationTokens, ScramLogins, authorizer};
 use security::Authorizer;
 use tls::ListenerTls;
 use wire::{Context, Session};
@@ -24,6 +24,7 @@ pub struct Security {
     /// The parsed login settings of the broker's listeners.
     pub logins: LoginSettings,
     pub tokens: DelegationTokens,
+    scram_logins: Arc<ScramLogins>,
     /// The client identity of the requests that this broker sends to itself.
     pub own_session: Arc<Session>,
 }
@@ -40,6 +41,7 @@ impl Security {
             listener_tls,
             logins: LoginSettings::default(),
             tokens: DelegationTokens::new(&config),
+            scram_logins: ScramLogins::new(&config),
             own_session: own_session(&config.listeners, &config.listeners.inter_broker),
         }
     }
@@ -80,5 +82,9 @@ impl CredentialStore for Security {
 
     fn json_web_keys(&self) -> &JsonWebKeys {
         &self.json_web_keys
+    }
+
+    fn scram_logins(&self) -> &Arc<ScramLogins> {
+        &self.scram_logins
     }
 }

@@ -22,7 +22,7 @@ use model::{ClusterId, NodeId};
 use parking_lot::Mutex;
 use quorum::{AppliedImage, Quorum, Status, SubmitError};
 use requests::own_requests::{api_of, final_response, own_session};
-use requests::{Admission, Authorization, DelegationTokens, FileSlice, authorizer};
+use requests::{Admission, Authorization, DelegationTokens, FileSlice, ScramLogins, authorizer};
 use security::Authorizer;
 use tokio::sync::watch;
 use wire::client::ClientRequest;
@@ -56,6 +56,7 @@ pub struct ControllerNode {
     authorizer: Option<Arc<Authorizer>>,
     logins: LoginSettings,
     tokens: DelegationTokens,
+    scram_logins: Arc<ScramLogins>,
     json_web_keys: JsonWebKeys,
     /// The session used for requests from this node's own broker.
     own_session: Arc<Session>,
@@ -81,6 +82,7 @@ impl ControllerNode {
             authorizer: authorizer(&config).unwrap_or_else(|_| Some(Arc::default())),
             logins: LoginSettings::default(),
             tokens: DelegationTokens::new(&config),
+            scram_logins: ScramLogins::new(&config),
             json_web_keys: JsonWebKeys::new(&config, true),
             config,
             addresses,

@@ -8,14 +8,14 @@
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use channels::SaslListener;
+use channels::{SaslListener, ScramIdentity};
 use host::clock::{Instant, monotonic};
 use host::task::compiled_once;
 use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
 use model::ErrorCode;
-use net::RequestOutcome;
+use net::{Closer, RequestOutcome};
 use parking_lot::Mutex;
 use security::{AuthenticatedUser, Evaluation, Mechanism, SaslError};
 use wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
@@ -25,6 +25,7 @@ use crate::client_ids::client_id;
 use crate::connection::{close_after, to_net_outcome};
 use crate::credentials::{ClientVerifier, Exchange};
 use crate::refusals::{self, Refusal};
+use crate::scram_logins::{self, ListedLogin};
 use crate::text::{text, text_or_null};
 use crate::{CredentialStore, FileSlice};
 
@@ -39,6 +40,7 @@ const MAX_INLINE_BYTES: usize = 16 << 10;
 /// Authenticates the client of one connection.
 pub(crate) struct Authenticator {
     verifier: ClientVerifier,
+    closer: Closer,
     state: Mutex<State>,
 }
 
@@ -46,6 +48,8 @@ struct State {
     step: Step,
     /// The last successful authentication.
     authenticated: Option<Authenticated>,
+    /// Set if that authentication has used SCRAM.
+    listed: Option<ListedLogin>,
 }
 
 enum Step {
@@ -99,6 +103,8 @@ enum LoginError {
     NoKeys,
     #[error("Authentication failed during {step} due to invalid credentials with SASL mechanism {mechanism}")]
     InvalidCredentials { step: &'static str, mechanism: &'static str },
+    #[error("the user or delegation token was deleted during the login")]
+    Deleted,
     #[error("Cannot change principals during re-authentication from User.{before}: User.{after}")]
     ChangedPrincipal { before: String, after: String },
 }
@@ -110,9 +116,9 @@ wire::apis!(Authenticator {
 });
 
 impl Authenticator {
-    pub(crate) fn new(listener: Arc<SaslListener>, store: Arc<dyn CredentialStore>) -> Self {
-        let state = Mutex::new(State { step: Step::Handshake, authenticated: None });
-        Self { verifier: ClientVerifier { listener, store }, state }
+    pub(crate) fn new(listener: Arc<SaslListener>, store: Arc<dyn CredentialStore>, closer: Closer) -> Self {
+        let state = Mutex::new(State { step: Step::Handshake, authenticated: None, listed: None });
+        Self { verifier: ClientVerifier { listener, store }, closer, state }
     }
 
     /// Returns the next request's size limit, in bytes; `None` once the client is authenticated.
@@ -205,6 +211,9 @@ impl Authenticator {
                 Ok((challenge, 0))
             }
             Ok(Evaluation::Complete { token, user }) => {
+                if matches!(mechanism, Mechanism::Scram(_)) {
+                    state.listed = Some(self.list(&user)?);
+                }
                 state.complete(mechanism, user, &self.verifier.listener).map(|ms| (token, ms))
             }
             Err(SaslError::Rejected(reason)) => Err(LoginError::Rejected(reason)),
@@ -215,6 +224,21 @@ impl Authenticator {
                 Err(LoginError::InvalidCredentials { step, mechanism: mechanism.name() })
             }
         }
+    }
+
+    /// Lists a SCRAM login, so that the connection is closed when its user or token is deleted. Fails if that has
+    /// happened since the first step of the exchange, which has read the credential.
+    fn list(&self, user: &AuthenticatedUser) -> Result<ListedLogin, LoginError> {
+        let identity = match &user.delegation_token {
+            Some(id) => ScramIdentity::Token(id.clone()),
+            None => ScramIdentity::User(user.name.clone()),
+        };
+        let store = &self.verifier.store;
+        let listed = store.scram_logins().add(identity.clone(), self.closer.clone());
+        if !scram_logins::exists(&identity, &store.metadata()) {
+            return Err(LoginError::Deleted);
+        }
+        Ok(listed)
     }
 
     /// Returns a response that is sent after a delay, to slow down password guessing.

@@ -62,7 +62,8 @@ impl Connection {
             }
         }
         let sasl = protocol.has_sasl().then(|| logins.sasl(config, &peer.listener));
-        let authenticator = sasl.map(|sasl| Box::new(Authenticator::new(sasl, credential_store())));
+        let authenticator =
+            sasl.map(|sasl| Box::new(Authenticator::new(sasl, credential_store(), peer.closer.clone())));
         Self {
             session: Arc::new(session),
             peer,
@@ -87,7 +88,7 @@ impl Connection {
             self.session = Arc::new(Session {
                 principal: model::KafkaPrincipal::user(user.name),
                 groups: user.groups,
-                is_token_authenticated: user.by_delegation_token,
+                is_token_authenticated: user.delegation_token.is_some(),
                 ..Session::clone(&self.session)
             });
         }
@@ -209,7 +210,14 @@ mod tests {
     #[test]
     fn a_request_keeps_the_principal_with_which_it_arrived() {
         let peer = ([127, 0, 0, 1], 1).into();
-        let peer = PeerInfo { listener: "PLAINTEXT".into(), peer, local: peer, certificate: None, number: 1 };
+        let peer = PeerInfo {
+            listener: "PLAINTEXT".into(),
+            peer,
+            local: peer,
+            certificate: None,
+            number: 1,
+            closer: net::Closer::default(),
+        };
         let config = Arc::new(NodeConfig::from_settings(preset::single_node()).unwrap());
         let logins = LoginSettings::default();
         let mut connection = Connection::new(peer, &config, &logins, || unreachable!("only SASL needs the store"));

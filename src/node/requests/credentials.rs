@@ -12,7 +12,7 @@ use security::scram::{ScramCredential, ScramMechanism};
 use security::{AuthenticatedUser, Credentials, Evaluation, Mechanism, SaslError, SaslServer, bearer_token_in};
 use tracing::info;
 
-use crate::DelegationTokens;
+use crate::{DelegationTokens, ScramLogins};
 
 /// Returns true if the reason for a rejected login may be logged. Only 100 reasons are logged per minute, because
 /// anybody can cause rejections.
@@ -35,6 +35,9 @@ pub trait CredentialStore: Send + Sync {
 
     /// Returns the keys that verify OAUTHBEARER tokens.
     fn json_web_keys(&self) -> &JsonWebKeys;
+
+    /// Returns the list of connections that depend on a credential in [`Self::metadata`].
+    fn scram_logins(&self) -> &Arc<ScramLogins>;
 }
 
 /// Verifies the clients of a listener.
@@ -130,7 +133,7 @@ impl Credentials for ClientVerifier {
         let user = AuthenticatedUser {
             name: KafkaPrincipal::parse(&token.owner).name,
             expires_at_ms: Some(expires.0),
-            by_delegation_token: true,
+            delegation_token: Some(token_id.to_owned()),
             // A token has no groups, because it could outlive its owner's membership in them. See
             // `Authorization::may_shed_groups`.
             groups: Default::default(),

@@ -5,6 +5,7 @@
 //! - [`Authorization`] checks the permissions of a request's client.
 //! - [`audit`] logs who has changed what.
 //! - [`authentication`] runs the SASL exchange with clients, with the settings that the `channels` crate reads.
+//! - [`ScramLogins`] closes the connections of deleted users.
 //! - [`FileSlice`] is a response part that is sent from a file; [`ListResponse`] is a response with one long list.
 //! - [`own_requests`] handles the requests that a node sends to itself.
 //! - [`loggers`] describes and changes the log levels.
@@ -30,6 +31,7 @@ pub mod loggers;
 pub mod own_requests;
 pub mod refusals;
 mod scram_credentials;
+mod scram_logins;
 pub mod text;
 pub mod troubles;
 mod write_order;
@@ -45,6 +47,7 @@ pub use file_slice::FileSlice;
 pub use http_login::http_login;
 pub use list_response::ListResponse;
 pub use scram_credentials::describe_user_scram_credentials;
+pub use scram_logins::ScramLogins;
 
 /// Endpoint type of brokers in DescribeCluster (KIP-919).
 pub const BROKERS: i8 = 1;

@@ -29,6 +29,7 @@ mod produce;
 mod records;
 mod recovery;
 mod registry;
+mod revoked;
 mod routes;
 mod run;
 mod schema;

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use expect_test::expect;
+use model::KafkaPrincipal;
 use security::scram::SaltedPassword;
 
 use super::kit::*;
@@ -42,6 +43,38 @@ fn invalid_and_duplicate_credential_changes_are_rejected_per_user() {
         + RemoveUserScramCredentialRecord { name: "alice", mechanism: 1 }
         < Reply { to: Token(7), body: AlterScramCredentials([("alice", Ok(()))]) }
     "#]].assert_eq(&script.text());
+}
+
+#[test]
+fn delegation_tokens_go_with_the_last_credential_of_their_owner() {
+    let mut script = old_cluster(1, 29);
+    alter(&mut script, &[], &[("alice", 1, 4_096), ("bob", 1, 4_096)]);
+    for (token, owner) in [("a1", "alice"), ("a2", "alice"), ("b", "bob"), ("k", "without SCRAM")] {
+        let request = CreateDelegationToken {
+            token_id: token.to_owned(),
+            owner: KafkaPrincipal::user(owner),
+            requester: KafkaPrincipal::user("alice"),
+            renewers: Vec::new(),
+            max_lifetime_ms: -1,
+        };
+        send(&mut script, "create", Event::CreateDelegationToken(request));
+    }
+    // A new password, a rejected change of mechanism in one request, a rejected deletion, and a change in two requests.
+    alter(&mut script, &[], &[("alice", 1, 8_192)]);
+    alter(&mut script, &[("alice", 1), ("without SCRAM", 1)], &[("alice", 2, 4_096)]);
+    alter(&mut script, &[], &[("alice", 2, 4_096)]);
+    alter(&mut script, &[("alice", 1)], &[]);
+    assert!(!script.text().contains("RemoveDelegationTokenRecord"));
+
+    alter(&mut script, &[("alice", 2)], &[]);
+    expect![[r#"
+        > alter
+        + RemoveDelegationTokenRecord { token_id: "a1" }
+        + RemoveDelegationTokenRecord { token_id: "a2" }
+        + RemoveUserScramCredentialRecord { name: "alice", mechanism: 2 }
+        < Reply { to: Token(7), body: AlterScramCredentials([("alice", Ok(()))]) }
+    "#]]
+    .assert_eq(&script.text());
 }
 
 #[test]

@@ -16,7 +16,7 @@ pub struct ScramServer {
     mechanism: ScramMechanism,
     nonce: String,
     /// Set once the server-first message has been sent.
-    challenge: Option<Challenge>,
+    challenge: Option<Box<Challenge>>,
 }
 
 #[derive(Debug)]
@@ -62,7 +62,7 @@ impl ScramServer {
         let salt = BASE64.encode(&credential.salt);
         let response = format!("r={},s={salt},i={}", self.nonce, credential.iterations);
         let messages = format!("{},{response}", first.bare);
-        self.challenge = Some(Challenge { user, credential, messages });
+        self.challenge = Some(Box::new(Challenge { user, credential, messages }));
         Ok(Evaluation::Challenge(response.into_bytes()))
     }
 
@@ -161,7 +161,7 @@ mod tests {
         ) -> Option<(ScramCredential, AuthenticatedUser)> {
             let user = AuthenticatedUser {
                 expires_at_ms: Some(7),
-                by_delegation_token: true,
+                delegation_token: Some(id.to_owned()),
                 ..AuthenticatedUser::new("owner".into())
             };
             (id == "token").then_some((self.scram(mechanism, id)?, user))

@@ -119,6 +119,9 @@ impl Publisher {
         }
         let is_handover_announced = has_rewritten_broker(&before.image, &image, self.replicas.metadata.id());
         self.replicas.apply_delta(Published { image: Image::clone(&image), offset }, &delta, has_new_defaults, || {
+            if delta.credentials {
+                self.security.scram_logins().close_revoked(&image);
+            }
             // Update the quotas only after publishing: the housekeeping task reacts to the update by reloading the
             // per-IP quotas from the published image.
             if delta.client_quotas {

@@ -5,9 +5,11 @@ use std::sync::Arc;
 use channels::JsonWebKeys;
 use metadata::Image;
 use net::{Frame, Listening, PeerInfo, Server};
+use quorum::AppliedImage;
 use requests::Connection;
 use requests::CredentialStore;
-use requests::DelegationTokens;
+use requests::{DelegationTokens, ScramLogins};
+use tokio::sync::watch;
 use tracing::debug;
 use wire::voter_rpc;
 
@@ -22,7 +24,20 @@ impl ControllerService {
     pub fn serve(controller: Arc<ControllerNode>, listeners: Listening) -> Server {
         let server = listeners.serve(Arc::new(Self(controller.clone())));
         controller.admission.watch(server.response_memory());
+        let listeners = &controller.config.listeners;
+        if listeners.controller_names.iter().any(|name| listeners.protocol(name).has_sasl()) {
+            host::task::spawn(close_revoked_logins(controller.scram_logins.clone(), controller.images.clone()));
+        }
         server
+    }
+}
+
+/// Closes the connections of deleted users and tokens, until the node stops applying metadata.
+async fn close_revoked_logins(logins: Arc<ScramLogins>, mut images: watch::Receiver<AppliedImage>) {
+    while images.changed().await.is_ok() {
+        // Hold the borrow during the check. Otherwise a user that a newer image adds could log in meanwhile, and would
+        // be taken for a deleted one.
+        logins.close_revoked(&images.borrow_and_update().image);
     }
 }
 
@@ -94,5 +109,9 @@ impl CredentialStore for ControllerNode {
 
     fn json_web_keys(&self) -> &JsonWebKeys {
         &self.json_web_keys
+    }
+
+    fn scram_logins(&self) -> &Arc<ScramLogins> {
+        &self.scram_logins
     }
 }
