@@ -19,6 +19,7 @@ use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
 use crate::report::{Report, Table};
 use arguments::{AddArgs, FilterArgs};
+use reach::Syntax;
 
 /// The commands of `ottla acl`.
 #[derive(Debug, clap::Subcommand)]
@@ -32,6 +33,9 @@ pub enum Command {
         /// Shows the ACLs that would be added, and changes nothing.
         #[arg(long)]
         dry_run: bool,
+        /// Also adds a denial that matches nothing. The stand-in for `kafka-acls` must accept what Kafka's does.
+        #[arg(long, hide = true)]
+        as_kafka_acls: bool,
     },
     /// Removes all ACLs that match the options.
     Remove {
@@ -49,7 +53,14 @@ impl ClusterCommand for Command {
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {
         match self {
             Self::List(filter) => Ok(list(&read_all(cluster, &filter.filters(PatternType::Match)).await?)),
-            Self::Add { acls, dry_run } => add(cluster, &acls, dry_run).await,
+            Self::Add { acls, dry_run, as_kafka_acls } => {
+                let acls = acls.acls().map_err(ToolError::Usage)?;
+                if !as_kafka_acls && let Some(reason) = acls.iter().find_map(|acl| reach::refusal(acl, Syntax::Options))
+                {
+                    return Err(ToolError::Usage(reason));
+                }
+                add(cluster, &acls, dry_run).await
+            }
             Self::Remove { filter, dry_run } => remove(cluster, &filter, dry_run).await,
             Self::Why(args) => why::why(cluster, &args).await,
         }
@@ -166,21 +177,20 @@ async fn read(cluster: &mut Cluster, filter: &AclFilter) -> Result<Vec<Acl>, Too
     Ok(acls)
 }
 
-async fn add(cluster: &mut Cluster, args: &AddArgs, is_dry_run: bool) -> Result<Report, ToolError> {
-    let acls = args.acls().map_err(ToolError::Usage)?;
+async fn add(cluster: &mut Cluster, acls: &[Acl], is_dry_run: bool) -> Result<Report, ToolError> {
     let mut changes = Changes::new(is_dry_run);
-    for acl in &acls {
-        changes.warn(reach::warning(acl));
+    for acl in acls {
+        changes.warn(reach::warning(acl, Syntax::Options));
     }
     if is_dry_run {
         let right = crate::rights::alter_cluster(cluster).await;
-        for acl in &acls {
+        for acl in acls {
             // DescribeAcls fails as CreateAcls would if the cluster has no authorizer.
             changes.add(describe(acl), right.clone().and(read(cluster, &only(acl)).await.map(drop)));
         }
         return Ok(changes.report("added"));
     }
-    for (acl, result) in acls.iter().zip(create(cluster, &acls).await?) {
+    for (acl, result) in acls.iter().zip(create(cluster, acls).await?) {
         changes.add(describe(acl), result);
     }
     Ok(changes.report("added"))

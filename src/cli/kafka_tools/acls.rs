@@ -51,6 +51,7 @@ impl Acls {
     pub async fn run(self) -> Result<String> {
         let has_resource = self.cluster || self.topic.len() + self.group.len() + self.transactional_id.len() > 0;
         let command = Command::new(if self.add { "acl add" } else { "acl list" })
+            .flag("as-kafka-acls", self.add)
             .option("topic", self.topic)
             .option("group", self.group)
             .flag("cluster", self.cluster)

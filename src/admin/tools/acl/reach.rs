@@ -1,20 +1,45 @@
 //! Recognizes ACLs that can match no request. Brokers store such ACLs without complaint, as Kafka's brokers do.
+//!
+//! An ALLOW that matches nothing gets a warning, since its client is refused and somebody will notice. Nobody notices a
+//! DENY that matches nothing, so the commands refuse to add it.
 
 use std::net::IpAddr;
 
 use model::TopicName;
-use model::acl::{Acl, PatternType, ResourceType, WILDCARD};
+use model::acl::{Acl, AclPermissionType, PatternType, ResourceType, WILDCARD};
 
-/// Returns a warning if an ACL matches nothing, or almost certainly does not match what it is meant to.
-pub fn warning(acl: &Acl) -> Option<String> {
-    let reason = of_resource(acl)
-        .or_else(|| of_principal(&acl.principal))
-        .or_else(|| of_host(&acl.host))
-        .or_else(|| of_group(acl))?;
+use crate::escapes::shell_word;
+
+/// Where an ACL was written. A remedy is shown in the same syntax.
+#[derive(Clone, Copy)]
+pub enum Syntax {
+    /// The options of `ottla acl add`.
+    Options,
+    /// The file of `ottla apply`.
+    File,
+}
+
+/// Returns why an ACL must not be added, if it is a denial that matches nothing.
+pub fn refusal(acl: &Acl, syntax: Syntax) -> Option<String> {
+    if acl.permission_type != AclPermissionType::Deny {
+        return None;
+    }
+    let reason = mistake(acl, syntax)?;
+    Some(format!("acl {} would deny nothing: {reason}", super::describe(acl)))
+}
+
+/// Returns a warning if an ACL matches nothing, or may match less than it is meant to.
+pub fn warning(acl: &Acl, syntax: Syntax) -> Option<String> {
+    let reason = mistake(acl, syntax).or_else(|| of_group(acl))?;
     Some(format!("acl {}: {reason}", super::describe(acl)))
 }
 
-fn of_resource(acl: &Acl) -> Option<String> {
+/// Returns why an ACL matches nothing, or almost certainly does not match what it is meant to.
+fn mistake(acl: &Acl, syntax: Syntax) -> Option<String> {
+    of_resource(acl, syntax).or_else(|| of_principal(&acl.principal)).or_else(|| of_host(&acl.host))
+}
+
+fn of_resource(acl: &Acl, syntax: Syntax) -> Option<String> {
     let name = acl.resource_name.as_str();
     let is_prefix = acl.pattern_type == PatternType::Prefixed;
     if name == WILDCARD && !is_prefix {
@@ -23,7 +48,7 @@ fn of_resource(acl: &Acl) -> Option<String> {
     if name.contains('*') {
         let remedy = match name.trim_end_matches('*') {
             "" => r#"for all names, use the literal name "*""#.to_owned(),
-            prefix if !prefix.contains('*') => format!("use the name {prefix:?} with the pattern type prefixed"),
+            prefix if !prefix.contains('*') => format!("write {}", prefixed_form(acl.resource_type, prefix, syntax)),
             _ => "ACLs match whole names or prefixes".to_owned(),
         };
         return Some(format!("a * in a name matches only a *; {remedy}"));
@@ -39,11 +64,27 @@ fn of_resource(acl: &Acl) -> Option<String> {
     None
 }
 
+/// Returns how to name all resources that start with `prefix`, such as `--topic pii- --resource-pattern-type prefixed`.
+fn prefixed_form(resource_type: ResourceType, prefix: &str, syntax: Syntax) -> String {
+    let key = match resource_type {
+        ResourceType::User => "user_principal".to_owned(),
+        other => other.name().to_lowercase(),
+    };
+    match syntax {
+        Syntax::Options => {
+            format!("--{} {} --resource-pattern-type prefixed", key.replace('_', "-"), shell_word(prefix))
+        }
+        Syntax::File => format!("`{key}: {prefix:?}` and `pattern: prefixed`"),
+    }
+}
+
 fn of_principal(principal: &str) -> Option<String> {
     let (kind, name) = principal.split_once(':')?;
+    // The subject of a wildcard certificate does have a `*`, as in `CN=*.example.com`, or `*.example.com` once mapped.
+    let has_pattern = name.strip_prefix("*.").unwrap_or(name).replace("=*.", "=").contains('*');
     let reason = if kind != "User" && kind != "Group" {
         "it matches no client, unless a plug-in of Apache Kafka builds such principals; the usual type is exactly User"
-    } else if principal != "User:*" && name.contains('*') {
+    } else if principal != "User:*" && has_pattern {
         "a * in a principal matches only a *; User:* alone stands for all"
     } else if name.contains("User:") {
         "the principal is taken as one name; each principal needs its own ACL"
@@ -58,7 +99,7 @@ fn of_principal(principal: &str) -> Option<String> {
 fn of_group(acl: &Acl) -> Option<String> {
     let reason = "it binds only clients whose token names the group, or says that its groups were left out: not the \
                   same person with a password, an earlier delegation token, or a token without groups";
-    let is_denial = acl.permission_type == model::acl::AclPermissionType::Deny;
+    let is_denial = acl.permission_type == AclPermissionType::Deny;
     (is_denial && acl.principal.starts_with("Group:")).then(|| reason.to_owned())
 }
 
@@ -85,19 +126,25 @@ fn of_host(host: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use model::acl::{AclOperation, AclPermissionType};
+    use model::acl::AclOperation;
 
     use super::*;
 
     #[test]
-    fn only_acls_that_miss_their_aim_get_a_warning() {
+    fn an_acl_that_misses_its_aim_gets_a_warning_and_is_refused_if_it_denies() {
         use PatternType::{Literal, Prefixed};
         use ResourceType::{Group, Topic};
         for (resource_type, name, pattern_type, principal, host, expected) in [
             (Topic, "*", Literal, "User:*", "*", None),
             (Topic, ".", Prefixed, "User:CN=a, O=b", "10.0.0.0/8", None),
             (Group, "a, b", Literal, "User:a", "0:0:0:0:0:0:0:1", None),
-            (Topic, "pii-*", Literal, "User:a", "*", Some(r#"use the name "pii-""#)),
+            (Topic, "pii-*", Literal, "User:a", "*", Some("write --topic pii- --resource-pattern-type prefixed")),
+            (Topic, "pii-*", Literal, "Group:a", "*", Some("write --topic pii- ")),
+            (ResourceType::TransactionalId, "a *", Literal, "User:a", "*", Some("write --transactional-id 'a ' ")),
+            (Topic, "a", Literal, "Group:a", "*", None),
+            (Topic, "a", Literal, "User:CN=*.example.com,O=a", "*", None),
+            (Topic, "a", Literal, "User:*.example.com", "*", None),
+            (Topic, "a", Literal, "User:CN=*,O=a", "*", Some("User:* alone")),
             (Group, "*", Prefixed, "User:a", "*", Some("literal name")),
             (Topic, "a,b", Literal, "User:a", "*", Some("no topic can")),
             (Group, "a ", Literal, "User:a", "*", Some("white space")),
@@ -117,9 +164,13 @@ mod tests {
                 operation: AclOperation::Read,
                 permission_type: AclPermissionType::Deny,
             };
-            match (warning(&acl), expected) {
-                (Some(warning), Some(expected)) => assert!(warning.contains(expected), "{warning}"),
-                (warning, expected) => assert_eq!(warning.as_deref(), expected, "{acl}"),
+            let allowing = Acl { permission_type: AclPermissionType::Allow, ..acl.clone() };
+            assert_eq!(refusal(&allowing, Syntax::Options), None);
+            for said in [refusal(&acl, Syntax::Options), warning(&allowing, Syntax::Options)] {
+                match (said, expected) {
+                    (Some(said), Some(expected)) => assert!(said.contains(expected), "{said}"),
+                    (said, expected) => assert_eq!(said.as_deref(), expected, "{acl}"),
+                }
             }
         }
     }

@@ -262,5 +262,8 @@ fn check_new(acl: &Acl, place: &Place) -> Result<(), ToolError> {
     if acl.operation != AclOperation::All && !acl.resource_type.operations().contains(&acl.operation) {
         return place.refuse(format!("{} has no operation {}", acl.resource_type.name(), acl.operation.name()));
     }
+    if let Some(reason) = acl::reach::refusal(acl, acl::reach::Syntax::File) {
+        return place.refuse(reason);
+    }
     Ok(())
 }

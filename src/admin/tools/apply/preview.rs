@@ -126,7 +126,7 @@ impl Preview {
             Step::DeleteTopic(name) if is_of_streams(name) => Some(format!(
                 "{name} looks like the state of a Kafka Streams application: --keep-streams-topics keeps it"
             )),
-            Step::AddAcl(acl) => acl::reach::warning(acl),
+            Step::AddAcl(acl) => acl::reach::warning(acl, acl::reach::Syntax::File),
             Step::SetQuotas(entity, changes) if changes.iter().any(|change| change.new.is_some()) => {
                 quota::warning(entity)
             }

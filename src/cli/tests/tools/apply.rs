@@ -28,8 +28,8 @@ async fn an_export_changes_nothing_on_its_cluster_and_makes_another_the_same() {
 topics: [{name: 007, configs: {min.cleanable.dirty.ratio: 0.50, preallocate: FALSE}}, {name: "null"}]
 groups: [{name: loud, configs: {share.auto.offset.reset: EARLIEST}}]
 acls:
-- {principal: "User:CN=é, O=#\n", transactional_id: "*", host: "::1", deny: All}
-- {principal: User:no, cluster: true, host: 10.0.0.0/8, allow: [Describe]}
+- {principal: "User:CN=é, O=#\n", transactional_id: "*", host: "::1", allow: All}
+- {principal: User:no, cluster: true, host: 10.0.0.0/8, deny: [Describe]}
 quotas:
 - {user_defaults: true, client: "<default>", limits: {request_percentage: 12.5}}
 - {ip: 127.0.0.9, limits: {connection_creation_rate: 100}}

@@ -62,16 +62,17 @@ async fn a_preview_counts_the_records_that_would_go() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_acl_or_a_quota_that_matches_nothing_gets_a_warning() {
+async fn an_acl_or_a_quota_that_matches_nothing_gets_a_warning_and_such_a_denial_is_refused() {
     let shell = Shell::start(&[
         ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
         ("super.users", "User:ANONYMOUS"),
     ])
     .await;
-    shell.write("acl.yaml", "acls: [{principal: User:a, topic: t, host: localhost, deny: Read}]\n");
+    shell.write("acl.yaml", "acls: [{principal: User:a, topic: t, host: localhost, allow: Read}]\n");
     shell.write("quota.yaml", "quotas: [{client: 'app-*', limits: {producer_byte_rate: 1}}]\n");
     for (line, expected) in [
-        ("acl add --deny-principal User:a --topic 'pii-*'", "matches only a *"),
+        ("acl add --allow-principal User:a --topic 'pii-*'", "matches only a *"),
+        ("acl add --deny-principal Group:a --topic t", "binds only clients whose token"),
         ("quota set --user User:a producer_byte_rate=1", "without User:"),
         ("apply acl.yaml", "matches no client"),
         ("apply quota.yaml", "no patterns"),
@@ -83,5 +84,17 @@ async fn an_acl_or_a_quota_that_matches_nothing_gets_a_warning() {
     }
     let said = shell.ok("ottla acl add --deny-principal User:a --topic '*'; ottla quota remove --user User:a");
     assert!(!said.contains("warning"), "{said}");
+
+    shell.write("deny.yaml", "acls: [{principal: User:b, topic: 'pii-*', deny: Read}]\n");
+    let denial = "--deny-principal User:b --topic 'pii-*' --operation Read";
+    for options in ["--dry-run", ""] {
+        let line = format!("ottla acl add --allow-principal User:b {denial} {options}");
+        shell.fails(&line, "write --topic pii- --resource-pattern-type prefixed");
+        shell.fails(&format!("ottla apply deny.yaml {options}"), r#"`topic: "pii-"` and `pattern: prefixed`"#);
+    }
+    assert!(!shell.ok("ottla acl list").contains("User:b"));
+    shell.ok(&format!("ottla acl add --as-kafka-acls {denial}"));
+    assert!(shell.ok("ottla apply deny.yaml").contains("nothing to do"));
+    assert!(shell.ok("ottla acl remove --principal User:b --topic 'pii-*'").contains("removed"));
     shell.running.stop().await.unwrap();
 }

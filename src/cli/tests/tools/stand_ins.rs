@@ -160,6 +160,7 @@ fn init_services_set_configurations_users_and_acls() {
                 "kafka-acls $B --add --allow-principal User:al --operation READ --topic t --resource-pattern-type PREFIXED",
                 Ok(""),
             ),
+            ("kafka-acls $B --add --deny-principal User:al --topic 'pii-*'", Ok("pii-*")),
             ("kafka-acls $B --list", Ok("User:al")),
             ("kafka-acls $B --remove --topic t", Err("`ottla acl --help`")),
         ],
