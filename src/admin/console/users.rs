@@ -15,12 +15,12 @@ pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let filter = table::filter(visit.request, "name", &mut users, |user| text(user, "name").to_owned());
     let may_alter = visit.may(AclOperation::Alter);
     let links = |user: &&Value| {
-        let (name, mechanism) = (text(user, "name"), text(user, "mechanism"));
+        let name = text(user, "name");
         html! {
             span.links {
                 a href=(link("/access", &[("name", &format!("User:{name}"))])) { "ACLs" }
                 @if may_alter {
-                    a href=(link("/set-user", &[("user", name), ("mechanism", mechanism)])) { "Password…" }
+                    a href=(link("/set-user", &[("user", name)])) { "Password…" }
                     a href=(link("/delete-user", &[("user", name)])) aria-label={ "Delete " (name) } { "Delete…" }
                 }
             }

@@ -11,6 +11,7 @@ use kafka_protocol::messages::alter_user_scram_credentials_request::{
 };
 use kafka_protocol::messages::describe_user_scram_credentials_request::UserName;
 use kafka_protocol::messages::{AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest};
+use model::ErrorCode;
 use security::scram::{MAX_ITERATIONS, MIN_ITERATIONS, ScramMechanism};
 use serde::Serialize;
 use sorting::{Collect as _, Order as _};
@@ -32,7 +33,7 @@ pub enum Command {
     },
     /// Adds a user or changes a user's password. Prompts for the password, or reads it from stdin if piped.
     Set(SetArgs),
-    /// Deletes users.
+    /// Deletes users, with their delegation tokens and open connections.
     Delete {
         /// The users.
         #[arg(value_name = "USER", required = true)]
@@ -52,9 +53,10 @@ pub struct SetArgs {
     /// The user.
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     user: String,
-    /// SCRAM-SHA-256 or SCRAM-SHA-512.
-    #[arg(long, default_value = "SCRAM-SHA-512", value_parser = mechanism)]
-    mechanism: ScramMechanism,
+    /// Sets the password only for SCRAM-SHA-256 or SCRAM-SHA-512. May be repeated. By default, it is set for
+    /// SCRAM-SHA-512, and also for SCRAM-SHA-256 if the user has one for that.
+    #[arg(long, value_parser = mechanism)]
+    mechanism: Vec<ScramMechanism>,
     /// The number of times that the password is hashed.
     #[arg(long, default_value_t = MIN_ITERATIONS,
         value_parser = clap::value_parser!(i32).range(i64::from(MIN_ITERATIONS)..=i64::from(MAX_ITERATIONS)))]
@@ -134,7 +136,18 @@ async fn read(cluster: &mut Cluster, users: &[String]) -> Result<Vec<ListedUser>
 }
 
 async fn set(cluster: &mut Cluster, args: SetArgs) -> Result<Report, ToolError> {
-    let changes = warned(cluster, &[(args.user.clone(), args.mechanism as i8)], args.dry_run).await;
+    let mut mechanisms = args.mechanism.iter().copied().collect_set();
+    if mechanisms.is_empty() {
+        // Replace every credential that the user has. Otherwise the old password would still log in.
+        match read(cluster, std::slice::from_ref(&args.user)).await {
+            Ok(found) => mechanisms.extend(found.iter().filter_map(|it| ScramMechanism::from_id(it.id))),
+            Err(error) if error.is(ErrorCode::ResourceNotFound) => {}
+            Err(error) => return Err(error),
+        }
+        mechanisms.insert(ScramMechanism::Sha512);
+    }
+    let credentials = Vec::from_iter(mechanisms.iter().map(|mechanism| (args.user.clone(), *mechanism as i8)));
+    let changes = warned(cluster, &credentials, args.dry_run).await;
     if args.dry_run {
         return preview(cluster, changes, [args.user], "set").await;
     }
@@ -143,16 +156,20 @@ async fn set(cluster: &mut Cluster, args: SetArgs) -> Result<Report, ToolError> 
         (None, Some(variable)) => password::from_variable(variable)?,
         (None, None) => password::read(&args.user).await?,
     };
-    let salt = host::random::bytes::<16>().to_vec();
-    let salted = args.mechanism.salted_password(&password, &salt, args.iterations);
-    let upsertion = ScramCredentialUpsertion::default()
-        .with_name(string(&args.user))
-        .with_mechanism(args.mechanism as i8)
-        .with_iterations(args.iterations)
-        .with_salt(salt.into())
-        .with_salted_password(salted.0);
-    let request = AlterUserScramCredentialsRequest::default().with_upsertions(vec![upsertion]);
-    alter(cluster, changes, vec![request], "set").await
+    // A request may name each user only once, so build a separate request for each mechanism.
+    let mut requests = Vec::new();
+    for mechanism in mechanisms {
+        let salt = host::random::bytes::<16>().to_vec();
+        let salted = mechanism.salted_password(&password, &salt, args.iterations);
+        let upsertion = ScramCredentialUpsertion::default()
+            .with_name(string(&args.user))
+            .with_mechanism(mechanism as i8)
+            .with_iterations(args.iterations)
+            .with_salt(salt.into())
+            .with_salted_password(salted.0);
+        requests.push(AlterUserScramCredentialsRequest::default().with_upsertions(vec![upsertion]));
+    }
+    alter(cluster, changes, requests, "set").await
 }
 
 async fn delete(
@@ -210,8 +227,10 @@ async fn alter(
     for request in requests {
         let response = match cluster.call(&request).await {
             Err(error) if !results.is_empty() => {
-                let error = ToolError::from(error).context("a credential may be left");
-                results.extend(request.deletions.iter().map(|user| (user.name.to_string(), Err(error.clone()))));
+                let error = ToolError::from(error).context("an old credential may be left");
+                let deleted = request.deletions.iter().map(|it| &it.name);
+                let users = deleted.chain(request.upsertions.iter().map(|it| &it.name));
+                results.extend(users.map(|user| (user.to_string(), Err(error.clone()))));
                 continue;
             }
             response => response?,

@@ -56,21 +56,29 @@ fn with_resource(command: Command, resource: &str) -> Result<Command, Failure> {
 /// Adds a SCRAM user, or changes the password.
 pub fn set_user(visit: &Visit<'_>) -> Result<Action, Failure> {
     let request = visit.request;
-    // List the mechanisms that the listener accepts first.
-    let mut mechanisms = ["SCRAM-SHA-512", "SCRAM-SHA-256"];
-    mechanisms.sort_by_key(|name| !visit.console.listener.mechanisms().contains(name));
+    const SHA_256: &str = "SCRAM-SHA-256";
+    const SHA_512: &str = "SCRAM-SHA-512";
+    let accepted = visit.console.listener.mechanisms();
+    let mechanisms = match request.parameter("mechanism") {
+        Some(named) => vec![named],
+        // By default, the command would give a new user only a credential that this listener does not accept.
+        None if accepted.contains(&SHA_256) && !accepted.contains(&SHA_512) => vec![SHA_256, SHA_512],
+        None => Vec::new(),
+    };
     let password = request.parameter("password").filter(|_| request.is_form);
     // Always pass the password as an option. Without it, the command would prompt for the password on this node's
     // terminal.
     let command = request.parameter("user").zip(password).map(|(user, password)| {
-        let command =
-            Command::new(["user", "set"]).option("mechanism", request.parameter("mechanism").unwrap_or(mechanisms[0]));
+        let mut command = Command::new(["user", "set"]);
+        for mechanism in &mechanisms {
+            command = command.option("mechanism", mechanism);
+        }
         command.option("password", password).hiding("--password", password).argument(user)
     });
     let fields = html! {
         div.pair {
             (forms::field(request, "user", "User", ""))
-            (forms::choice(request, "mechanism", "Mechanism", &mechanisms.map(|name| (name, name))))
+            (forms::choice(request, "mechanism", "Mechanism", &[("", "All that the user has"), (SHA_512, SHA_512), (SHA_256, SHA_256)]))
         }
         label { "Password" input type="password" name="password" autocomplete="new-password" required; }
     };
@@ -86,7 +94,10 @@ pub fn delete_user(visit: &Visit<'_>) -> Result<Action, Failure> {
     let user = visit.required("user")?;
     Ok(Action {
         command: Some(Command::new(["user", "delete"]).argument(user)),
-        warning: Some("The user can no longer log in with SCRAM. Open connections, ACLs and quotas stay.".to_owned()),
+        warning: Some(
+            "The user's SCRAM connections are closed, and its delegation tokens removed. ACLs and quotas stay."
+                .to_owned(),
+        ),
         ..Action::new(format!("Delete the user {user}"), "Users", ("Users", "/users"))
     })
 }

@@ -91,6 +91,21 @@ async fn secrets_are_sent_by_post_and_are_not_shown() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_new_password_replaces_the_credentials_of_both_mechanisms() {
+    let (_dir, running, console) = start(&[]).await;
+    let old = ["user", "set", "bob", "--password=old", "--mechanism=SCRAM-SHA-256", "--iterations=5000"];
+    tools::queries::run(connect(&console).await, &old.map(str::to_owned)).await.unwrap();
+    let (_, page) = get(&console, request("/users", &[], None)).await;
+    assert!(page.contains(r#"href="/set-user?user=bob""#), "the link should name no mechanism: {page}");
+    send(&console, "/set-user", &[("user", "bob"), ("mechanism", ""), ("password", "new")]).await;
+    let users = tools::queries::run(connect(&console).await, &["user", "list"].map(str::to_owned)).await.unwrap();
+    let iterations =
+        Vec::from_iter(users.json()["users"].as_array().unwrap().iter().map(|it| it["iterations"].as_i64()));
+    assert_eq!(iterations, [Some(4_096); 2]);
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn offered_commands_log_in_with_the_file_on_their_page() {
     let (dir, running, console) = start(&SECURED).await;
     write(&mut connect_as(&console, "root").await, "orders", &[("1", "first")]).await;

@@ -87,6 +87,23 @@ async fn a_password_comes_from_a_variable_that_is_set() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_new_password_replaces_every_credential_unless_a_mechanism_is_named() {
+    let shell = Shell::start(&[]).await;
+    // The number of iterations shows which command has written a credential.
+    for (options, expected) in [
+        ("alice --iterations 4097 --mechanism SCRAM-SHA-256", "alice SCRAM-SHA-256 4097"),
+        ("alice --iterations 4098", "alice SCRAM-SHA-256 4098 alice SCRAM-SHA-512 4098"),
+        ("alice --iterations 4099 --mechanism SCRAM-SHA-512", "alice SCRAM-SHA-256 4098 alice SCRAM-SHA-512 4099"),
+        ("bob", "alice SCRAM-SHA-256 4098 alice SCRAM-SHA-512 4099 bob SCRAM-SHA-512 4096"),
+    ] {
+        shell.ok(&format!("ottla user set {options} --password x"));
+        let users = shell.ok("ottla user list");
+        assert_eq!(Vec::from_iter(users.split_whitespace().skip(3)).join(" "), expected);
+    }
+    shell.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_change_to_the_user_of_the_brokers_gets_a_warning() {
     let jaas = r#"org.apache.kafka.common.security.scram.ScramLoginModule required username="node" password="x";"#;
     let shell = Shell::start(&[
