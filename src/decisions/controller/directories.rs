@@ -30,7 +30,10 @@ impl Controller {
                 // ISR. Kafka uses two records for that. In Kafka's first record the offline replica still counts as in
                 // sync, so that record can complete a reassignment, and leave the offline replica as the only one.
                 let mut change = if image.has_online_dir(request.broker, directory) {
-                    PartitionChange::new(image, partition, min_isr)
+                    PartitionChange {
+                        sessions: Some(&self.sessions),
+                        ..PartitionChange::new(image, partition, min_isr)
+                    }
                 } else {
                     after_broker_change(
                         image,

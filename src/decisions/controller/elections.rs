@@ -7,7 +7,7 @@ use model::{ErrorCode, NodeId, PartitionIndex};
 use crate::effective_config::ElectionDefaults;
 use crate::message_budget::MessageBudget;
 use crate::partition_change::{BrokerChange, Election, PartitionChange};
-use crate::recovery::{Reports, compares_logs, running};
+use crate::recovery::{compares_logs, running};
 use crate::sessions::BrokerSessions;
 use crate::topics::MAX_RECORDS;
 use crate::{ApiError, Controller, Decision, ElectLeaders, ElectionKind, ElectionResult, Reply};
@@ -44,7 +44,7 @@ impl Controller {
         let mut elect_one = |name: &str, index: PartitionIndex| {
             let found = find(image, name, index);
             let result = found.and_then(|(topic, partition)| {
-                let record = elect(image, &defaults, &self.reports, topic, (index, partition), request.kind)?;
+                let record = elect(image, &defaults, self, topic, (index, partition), request.kind)?;
                 if request.kind == ElectionKind::Preferred && self.sessions.awaits_peers(image, record.leader) {
                     let message = "The preferred leader has restarted, and not all brokers can reach it yet.";
                     return Err(ApiError::new(ErrorCode::PreferredLeaderNotAvailable, message));
@@ -138,7 +138,7 @@ impl Controller {
                 if records.len() - initial_len >= MAX_ELECTIONS {
                     return true;
                 }
-                let elected = elect(image, &defaults, &self.reports, topic, (*index, partition), ElectionKind::Unclean);
+                let elected = elect(image, &defaults, self, topic, (*index, partition), ElectionKind::Unclean);
                 records.extend(elected.ok().map(Record::from));
             }
         }
@@ -179,7 +179,7 @@ fn find<'a>(image: &'a Image, name: &str, index: PartitionIndex) -> Result<(&'a 
 fn elect(
     image: &Image,
     defaults: &ElectionDefaults,
-    reports: &Reports,
+    Controller { reports, sessions, .. }: &Controller,
     topic: &Topic,
     (index, partition): (PartitionIndex, &Partition),
     kind: ElectionKind,
@@ -210,6 +210,9 @@ fn elect(
         let choice = reports.choose(image, (topic.id, index), partition, (min_isr, true)).ok_or(not_yet)?;
         return choice.record(image, (topic.id, index), partition, min_isr).ok_or(unavailable);
     }
-    let change = PartitionChange { election, ..PartitionChange::new(image, partition, min_isr) };
+    // A partition without a leader must not get one that may have died in an outage. If the partition has a leader, the
+    // caller checks the sessions itself, so that it can say why the preferred replica is refused.
+    let sessions = (partition.leader == NodeId::NONE).then_some(sessions);
+    let change = PartitionChange { election, sessions, ..PartitionChange::new(image, partition, min_isr) };
     change.record(topic.id, index).ok_or(unavailable)
 }

@@ -90,7 +90,12 @@ impl Controller {
             return None;
         }
         let (min_isr, _) = self.effective_config.election_defaults(image).for_topic(image, topic);
-        PartitionChange { short: Some(broker), ..PartitionChange::new(image, partition, min_isr) }.record(key.0, key.1)
+        let change = PartitionChange {
+            short: Some(broker),
+            sessions: Some(&self.sessions),
+            ..PartitionChange::new(image, partition, min_isr)
+        };
+        change.record(key.0, key.1)
     }
 
     /// Returns true if an unclean election may have given up the records of `log`.

@@ -251,3 +251,70 @@ fn intact_replicas_prove_nothing_if_others_may_have_committed_without_them() {
         assert_eq!(leader(script), expected);
     }
 }
+
+/// Restarts a broker of [`reporting_cluster`] after a crash, with the log directory of this number.
+fn return_from_crash(script: &mut Script, broker: i32, directory: u8) {
+    let features = script.shard.latest().brokers[&NodeId(broker)].features.clone();
+    let log_dirs = vec![id(directory)];
+    send(script, "", Event::RegisterBroker(RegisterBroker { features, log_dirs, ..registration(broker) }));
+}
+
+/// Returns a cluster that has lost power while broker 2 was the leader. Broker 2 is back. Broker 3 is alone in the ISR,
+/// but the new controller has not heard from it.
+fn outage_with_an_unheard_replica(min_isr: &str) -> Script {
+    let mut script = reporting_cluster();
+    send(&mut script, "", alter(2, "t", &[("min.insync.replicas", 0, Some(min_isr))]));
+    fence(&mut script, 1);
+    script.shard.machine_mut().become_active();
+    pass_seconds(&mut script, 2, &[]);
+    return_from_crash(&mut script, 2, 102);
+    assert_eq!(partition(script.shard.latest(), "t", 0).isr, [NodeId(3)]);
+    assert_eq!(leader(&script), -1);
+    script
+}
+
+fn elect_preferred_leaders(script: &mut Script) {
+    send(script, "", Event::ElectLeaders(ElectLeaders { kind: ElectionKind::Preferred, partitions: None }));
+}
+
+#[test]
+fn no_request_elects_a_broker_that_may_have_died_in_an_outage() {
+    let assign_directory: fn(&mut Script) = |script| {
+        let (epoch, replicas) = (heartbeat(script, 2).epoch, vec![(id(102), id(1), PartitionIndex(0))]);
+        send(script, "", Event::AssignReplicas(AssignReplicas { broker: NodeId(2), epoch, replicas }));
+    };
+    let report_lost_records: fn(&mut Script) = |script| {
+        let (epoch, short) = (heartbeat(script, 1).epoch, vec![(id(1), PartitionIndex(0))]);
+        send(script, "", Event::Doubts(Doubts { broker: NodeId(1), epoch, short, objections: Default::default() }));
+    };
+    let leaders = [elect_preferred_leaders, assign_directory, report_lost_records].map(|request| {
+        // With this minimum broker 1 stays eligible, so the controller acts on its report.
+        let script = &mut outage_with_an_unheard_replica("3");
+        request(script);
+        let before_heartbeat = leader(script);
+        send_heartbeat(script, 3);
+        (before_heartbeat, leader(script))
+    });
+    assert_eq!(leaders, [(-1, 3); 3]);
+}
+
+#[test]
+fn an_operators_election_during_an_outage_leaves_a_fork_to_the_last_leader() {
+    let script = &mut outage_with_an_unheard_replica("2");
+    elect_preferred_leaders(script);
+    pass_seconds(script, 20, &[2]);
+    // A further controller does not know in which epochs nothing could be committed.
+    script.shard.machine_mut().become_active();
+    return_from_crash(script, 1, 101);
+    return_from_crash(script, 3, 77);
+    let stale = LogSummary { end: Offset(6), ..five_records() };
+    let mut later = LogSummary { end: Offset(7), ..five_records() };
+    later.epochs.push((LeaderEpoch(1), Offset(5)));
+    for _ in 0..2 {
+        pass_seconds(script, 20, &[1, 2, 3]);
+        for (broker, log) in (1..).zip([&stale, &later, &LogSummary::default()]) {
+            report_log(script, broker, log.clone());
+        }
+    }
+    assert_eq!(leader(script), 2);
+}
