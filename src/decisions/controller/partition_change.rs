@@ -81,6 +81,8 @@ pub(crate) struct PartitionChange<'a> {
     pub(crate) short: Option<NodeId>,
     /// If set, three kinds of broker are elected only as a last choice: one that [its peers cannot reach
     /// yet](BrokerSessions::awaits_peers), one that lacks the keys to verify OAuth tokens, and one whose disk is full.
+    /// A broker that [may be dead](Self::may_be_dead) is not elected at all. So set this field for every change that
+    /// can give a leader to a partition that has none.
     pub(crate) sessions: Option<&'a BrokerSessions>,
 }
 
@@ -232,7 +234,7 @@ impl<'a> PartitionChange<'a> {
             return clean(old.leader);
         }
         let is_electable = |id: &NodeId| is_electable(id) && !self.may_be_dead(*id);
-        let electable = self.replicas.iter().filter(|id| is_electable(id));
+        let electable = self.successors().filter(|id| is_electable(id));
         if let Some(leader) = electable.min_by_key(|id| (!is_reached(id), !has_keys(id), !has_room(id))) {
             return clean(*leader);
         }
@@ -253,6 +255,21 @@ impl<'a> PartitionChange<'a> {
             Some(leader) if self.election == Election::Unclean => Elected { leader: *leader, unclean: true },
             _ => clean(NodeId::NONE),
         }
+    }
+
+    /// Returns the replicas in the order in which they are tried as the new leader. That is normally the order of the
+    /// assignment. But if the leader hands over, by reporting its replica as lost, the order begins after that leader.
+    ///
+    /// For example, the replicas are 1, 2 and 3, and the logs of 1 and 2 are damaged. Broker 1 hands over to 2, and
+    /// rejoins the ISR. In the order of the assignment, broker 2 would hand back to 1, and 3 would never lead.
+    fn successors(&self) -> impl Iterator<Item = &NodeId> {
+        let leader = self.partition.leader;
+        let hands_over = self.moved == Some((leader, DirectoryId::LOST_DIR));
+        let first = match self.replicas.iter().position(|id| *id == leader) {
+            Some(position) if hands_over => position + 1,
+            _ => 0,
+        };
+        self.replicas.iter().cycle().skip(first).take(self.replicas.len())
     }
 
     /// Returns true for a broker that may have died in an outage of the whole cluster. Such a broker is not elected

@@ -26,6 +26,21 @@ fn with_another_leader() -> Script {
 }
 
 #[test]
+fn leaders_that_hand_over_one_after_another_reach_every_replica() {
+    let script = &mut cluster(3);
+    send(script, "", create_with_min_isr_2(1, &[(0, &[1, 2, 3])]));
+    for (broker, successor) in [(1, 2), (2, 3), (3, 1)] {
+        for directory in [model::DirectoryId::LOST_DIR, id(100 + broker as u8)] {
+            let (epoch, replicas) = (heartbeat(script, broker).epoch, vec![(directory, id(1), PartitionIndex(0))]);
+            send(script, "", Event::AssignReplicas(AssignReplicas { broker: broker.into(), epoch, replicas }));
+        }
+        assert_eq!(partition(script.shard.latest(), "t", 0).leader.0, successor);
+        alter_isr(script, successor, new_isr(script, &[1, 2, 3]));
+        assert_eq!(partition(script.shard.latest(), "t", 0).isr.len(), 3);
+    }
+}
+
+#[test]
 fn preferred_leaders_are_elected_on_request() {
     let mut script = with_another_leader();
     elect(&mut script, ElectionKind::Preferred, Some(&[("t", &[0, 1, 9]), ("u", &[0])]));

@@ -45,13 +45,17 @@ fn with_damaged_commit(damaged: &[i32]) -> Lab {
     lab.within(15 * SECOND, "broker 2 coordinates", || commits(&lab, 2));
     lab.restart(1);
     lab.world.run_for(15 * SECOND);
-    damaged.iter().for_each(|id| damage_first_record(&lab, *id, OFFSETS));
+    damage_commit_and_elect_broker_1(&lab, damaged);
+    lab
+}
+
+fn damage_commit_and_elect_broker_1(lab: &Lab, damaged: &[i32]) {
+    damaged.iter().for_each(|id| damage_first_record(lab, *id, OFFSETS));
     let leader_epoch = || lab.topic(2, OFFSETS).partitions[0].leader_epoch;
     let before = leader_epoch();
     lab.call(3, 2, &ElectLeadersRequest::default().with_topic_partitions(None));
     // It may hand over between two looks at the leader.
     lab.within(SECOND, "broker 1 is elected", || leader_epoch() > before);
-    lab
 }
 
 #[test]
@@ -59,6 +63,21 @@ fn a_coordinator_that_cannot_load_gets_a_successor_and_follows_it() {
     let lab = with_damaged_commit(&[1]);
     lab.within(3 * SECOND, "broker 2 coordinates again", || commits(&lab, 2));
     lab.within(5 * SECOND, "broker 1 has the new commit", || lab.fetch(1, OFFSETS) == lab.fetch(2, OFFSETS));
+}
+
+#[test]
+fn a_coordinator_that_cannot_load_hands_over_again_after_a_preferred_election() {
+    let lab = with_damaged_commit(&[1]);
+    lab.within(3 * SECOND, "broker 2 coordinates again", || commits(&lab, 2));
+    lab.within(5 * SECOND, "broker 1 is in sync", || lab.leader_and_isr(2, OFFSETS) == (2, vec![1, 2, 3]));
+    damage_commit_and_elect_broker_1(&lab, &[1]);
+    lab.within(3 * SECOND, "broker 2 coordinates once more", || commits(&lab, 2));
+}
+
+#[test]
+fn a_coordinator_that_can_load_is_found_behind_two_that_cannot() {
+    let lab = with_damaged_commit(&[1, 2]);
+    lab.within(10 * SECOND, "broker 3 coordinates", || commits(&lab, 3));
 }
 
 #[test]

@@ -66,6 +66,7 @@ impl ReplicaManager {
         // Delete logs before creating new ones: a topic may have been created again under the same name.
         self.delete_logs(&before.image, &image, delta);
         self.prepare_min_isr(&image, delta, has_new_defaults);
+        self.partitions.unfit.end_needless_pauses(self.metadata.id(), &before.image, &image);
         let to_fetch = self.apply_topics(&image, delta.topics.clone(), &self.partitions.take_postponed());
         if has_new_defaults {
             self.apply_topic_configs(&image, image.topics());
