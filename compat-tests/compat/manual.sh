@@ -103,7 +103,6 @@ after_tasks
 
 crash 2; rm -r data/2; fenced 2
 check
-on 2 operations.a-lost-controller.1
 on 2 operations.a-lost-disk.1
 healthy
 

@@ -38,7 +38,7 @@ pub struct Cluster {
     recovering: Option<i32>,
     /// The node that has lost its disks in a blackout, or is restored from a backup, until it is in sync again.
     refilling: Option<i32>,
-    /// The voter that has lost its disk, until it may start.
+    /// The voter that has lost its disk, until it has caught up with a leader.
     empty_voter: Option<i32>,
     /// The wounds whose files are deleted, by node. A power cut can bring them back.
     deleted_wounds: BTreeMap<(i32, Key), Wound>,
@@ -123,8 +123,9 @@ impl Cluster {
         if self.refilling.is_some_and(|id| self.has_recovered(id)) {
             self.refilling = None;
         }
-        self.empty_voter.take_if(|id| Self::leader_without(&self.shape, &self.nodes, *id).is_some_and(|it| it != *id));
-        self.nodes.iter_mut().filter(|node| Some(node.id) != self.empty_voter).for_each(Node::supervise);
+        self.empty_voter
+            .take_if(|id| self.nodes[*id as usize - 1].probe().is_some_and(|it| it.status.borrow().caught_up));
+        self.nodes.iter_mut().for_each(Node::supervise);
     }
 
     /// Lets time pass until `end_ms`.
@@ -209,31 +210,38 @@ impl Cluster {
         is_admitted
     }
 
-    /// Returns true if the node may lose its disk now. A voter then stays down until the others have elected a leader.
-    pub fn admit_wipe(&mut self, id: i32) -> bool {
+    /// Returns true if the node may lose its disk now. `is_blackout` says that all other nodes crash with it.
+    pub fn admit_wipe(&mut self, id: i32, is_blackout: bool) -> bool {
         if !self.shape.controllers.contains(&id) {
             return self.admit_crash(id);
         }
-        let is_replaceable =
-            !self.shape.has_dynamic_quorum && Self::leader_without(&self.shape, &self.nodes, id).is_some();
-        let is_admitted = is_replaceable && self.admit_crash(id);
+        let is_admitted = self.is_replaceable_voter(id, is_blackout) && self.admit_crash(id);
         if is_admitted {
             self.empty_voter = Some(id);
         }
         is_admitted
     }
 
-    /// Returns the leader that the two other voters agree on, if they also have the same metadata.
-    fn leader_without(shape: &Shape, nodes: &[Node], id: i32) -> Option<i32> {
-        let others = shape.controllers.iter().filter(|other| **other != id).map(|other| {
-            let probe = nodes[*other as usize - 1].probe()?;
-            let status = probe.status.borrow();
-            Some((status.leader?.0, status.epoch, probe.images.borrow().end))
-        });
-        match others.collect::<Option<Vec<_>>>()?[..] {
-            [one, other] if one == other => Some(one.0),
-            _ => None,
+    /// Returns true if the two other voters of a static quorum will keep the metadata without this one.
+    fn is_replaceable_voter(&self, id: i32, is_blackout: bool) -> bool {
+        let others = self.shape.controllers.iter().filter(|other| **other != id);
+        let others = Vec::from_iter(others.map(|other| &self.nodes[*other as usize - 1]));
+        let [one, other] = others[..] else { return false };
+        if self.shape.has_dynamic_quorum || self.empty_voter.is_some_and(|empty| empty != id) {
+            return false;
         }
+        // In a blackout one of the two may be stale, unless damage could make one of them discard its metadata too.
+        if is_blackout && others.iter().all(|node| node.spoiled_metadata.is_none()) {
+            return true;
+        }
+        // A stale voter that keeps running may still take itself for the leader, and the empty voter would follow it.
+        // So the two must agree on the leader and on the metadata.
+        let view = |node: &Node| {
+            let probe = node.probe()?;
+            let status = probe.status.borrow();
+            Some((status.leader?, status.epoch, probe.images.borrow().end))
+        };
+        view(one).is_some() && view(one) == view(other)
     }
 
     /// Returns true if the node would be the only one to have lost records, or to look as if it had.

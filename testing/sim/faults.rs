@@ -383,8 +383,8 @@ impl Fault {
         let id = cluster.find(self.victim, &mut dice);
         let (kind, lasts) = (self.kind, Seconds(self.lasts_ms));
         let is_admitted = match kind {
-            Kind::Wipe => cluster.admit_wipe(id),
-            Kind::BlackoutAndWipe(_) => cluster.survives_loss_of(id) && cluster.admit_wipe(id),
+            Kind::Wipe => cluster.admit_wipe(id, false),
+            Kind::BlackoutAndWipe(_) => cluster.survives_loss_of(id) && cluster.admit_wipe(id, true),
             Kind::Crash(_)
             | Kind::CrashAtWrite(_)
             | Kind::FailingDisk

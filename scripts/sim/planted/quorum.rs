@@ -17,4 +17,11 @@ pub const BUGS: &[Bug] = &[
         broken: "Some(position) if is_same_term && !PLANTED =>",
         finder: Finder::Test { package: "quorum", filter: "tests::former_voters" },
     },
+    Bug {
+        name: "empty-voter-elects-a-stale-one",
+        file: "src/node/quorum/voter/raft/empty_voter.rs",
+        sound: "if self.journal.last().is_some() ||",
+        broken: "if PLANTED || self.journal.last().is_some() ||",
+        finder: Finder::Test { package: "quorum", filter: "tests::empty_voters" },
+    },
 ];

@@ -84,7 +84,7 @@ table! {
         if site.nodes.len() == 1 {
             site.acknowledged.truncate(PARTITIONS as usize);
         }
-        // As the manual demands, a voter that has lost records starts only when the others have a leader.
+        // As the manual demands, a voter that was restored starts only when the others have a leader.
         let others = &mut site.nodes[1..];
         others.iter_mut().for_each(Node::start);
         site.lab.within(30 * SECOND, "the others serve", || others.iter().all(|it| it.state() == State::Serving));

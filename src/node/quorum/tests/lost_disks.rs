@@ -1,5 +1,5 @@
-//! Voters that have lost their disks elect a leader that lacks committed records. A node that still has those records
-//! must stop and say so, at every start, and must not disturb the others.
+//! Voters whose disks were restored, or a majority that has lost its disks, elect a leader that lacks committed
+//! records. A node that still has those records must stop and say so, at every start, and must not disturb the others.
 
 use std::time::Duration;
 
@@ -45,13 +45,15 @@ async fn a_voter_with_committed_records_that_the_leader_lacks_stops() {
         register(&leader).await;
         cluster.all_reach(leader.status().end).await;
         let keeper = leader.node();
-        let [wiped, behind] = other_than(keeper)[..] else { panic!("there are three voters") };
+        let [restored, behind] = other_than(keeper)[..] else { panic!("there are three voters") };
+        let backup = cluster.back_up(restored).await;
+        cluster.start(restored).await;
         cluster.kill(behind).await;
         create_many(&leader, "forgotten", forgotten).await;
         drop(leader);
         cluster.kill(keeper).await;
-        cluster.wipe(wiped).await;
-        cluster.start(wiped).await;
+        cluster.restore(restored, &backup).await;
+        cluster.start(restored).await;
         cluster.start(behind).await;
         create_many(&*cluster.leader().await, "later", later).await;
         assert_stops(&mut cluster, keeper).await;

@@ -102,7 +102,8 @@ impl History {
     }
 
     /// Returns true if two voters run, reach each other both ways, and have not said that their logs keep them apart:
-    /// the logs diverge, or both are empty and wait for the third voter's.
+    /// the logs diverge, or both are empty and wait for the third voter's. An empty voter also elects the other one
+    /// only if it reaches the third voter.
     fn can_work(&self, one: NodeId, other: NodeId) -> bool {
         if !(self.is_up(one) && self.is_up(other) && self.cluster.net.connects(one, other)) {
             return false;
@@ -112,6 +113,13 @@ impl History {
         };
         let is_empty = |node: NodeId| self.cluster.at(node).parts.running().store.journal().last().is_none();
         let waits = is_empty(one) && is_empty(other) && [one, other].iter().any(|it| says(*it, &ALL, "does not found"));
+        let withholds_vote = |voter: NodeId, candidate: NodeId| {
+            let reaches_all =
+                other_than(voter).into_iter().all(|it| self.is_up(it) && self.cluster.net.connects(voter, it));
+            let leads = self.cluster.at(candidate).parts.running().raft.metrics().borrow().state.is_leader();
+            is_empty(voter) && !is_empty(candidate) && !leads && !reaches_all
+        };
+        let waits = waits || withholds_vote(one, other) || withholds_vote(other, one);
         !waits && !says(one, &[other], "diverge") && !says(other, &[one], "diverge")
     }
 

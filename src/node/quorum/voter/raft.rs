@@ -3,6 +3,7 @@
 
 mod contact;
 mod election_timer;
+mod empty_voter;
 mod feeds;
 mod founder;
 mod heartbeat;

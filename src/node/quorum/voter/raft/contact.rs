@@ -4,6 +4,9 @@ use std::io;
 
 use host::clock::Instant;
 
+use crate::files::entry::LogId;
+use crate::files::position::synthetic_position;
+
 /// The results of the latest probes of another voter; see [`super::probes`].
 #[derive(Debug, Default)]
 pub(crate) struct Contact {
@@ -20,8 +23,9 @@ pub(crate) struct Contact {
     pub(crate) diverges: bool,
     /// True if the latest response came from another directory of the same node.
     pub(crate) is_replaced: bool,
-    /// True if the voter's journal ended with a synthetic entry at the latest probe; see [`super::ranking`].
-    pub(crate) has_restarted_journal: bool,
+    /// The last entry of the voter's journal, if it had any, at its latest response to a probe. The outer `None` means
+    /// that the voter has not described its journal yet.
+    pub(crate) reported_last: Option<Option<LogId>>,
     /// The last time that the other voter introduced itself without being asked; see [`super::unelectable`].
     pub(crate) introduced_at: Option<Instant>,
 }
@@ -92,6 +96,11 @@ impl Contact {
     /// Returns true if the voter is known to compare logs.
     pub(crate) fn compares_logs(&self) -> bool {
         matches!(self.probed, Some(Ok(Peer::Current)))
+    }
+
+    /// Returns true if the voter's journal ended with a synthetic entry at the latest probe; see [`super::ranking`].
+    pub(crate) fn has_restarted_journal(&self) -> bool {
+        self.reported_last.flatten().and_then(synthetic_position).is_some()
     }
 
     /// Returns true if this voter must neither follow nor elect the other voter.

@@ -312,7 +312,7 @@ impl Probes {
         self.peers.contact(node, |contact| match response {
             Ok(Message::ProbeResponse { is_voter, has_records, last }) => {
                 contact.on_probe(if is_voter { Peer::Current } else { Peer::Stranger }, has_records);
-                contact.has_restarted_journal = last.and_then(synthetic_position).is_some();
+                contact.reported_last = Some(last);
                 Ok(is_voter.then_some(last))
             }
             Ok(_) => {

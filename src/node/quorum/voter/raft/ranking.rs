@@ -40,6 +40,14 @@ pub(super) fn compare(theirs: Option<LogId>, journal: &Journal) -> Ordering {
     }
 }
 
+/// Returns true if the log that ends with the entry `one` may have more records than the log that ends with `other`.
+/// The ids cannot tell if a real and a synthetic entry have the same term, so each of the two may then be newer.
+pub(super) fn may_be_newer(one: Option<LogId>, other: Option<LogId>) -> bool {
+    let is_same_term = one.as_ref().map(term) == other.as_ref().map(term);
+    let is_synthetic = |id: Option<LogId>| id.and_then(synthetic_position).is_some();
+    one > other || is_same_term && is_synthetic(one) != is_synthetic(other)
+}
+
 /// Returns the id that this candidate presents as its last entry when it asks `voter` for its vote. `own` is the id of
 /// the entry that its journal really ends with.
 pub(super) async fn last_entry_for(
@@ -48,7 +56,7 @@ pub(super) async fn last_entry_for(
     journal: &Journal,
     peers: &Peers,
 ) -> Option<LogId> {
-    if !peers.contact(voter, |contact| contact.has_restarted_journal) {
+    if !peers.contact(voter, |contact| contact.has_restarted_journal()) {
         return own.map(lowered);
     }
     // Ask again, because the voter may have received a leader's entries since the latest probe.
@@ -103,6 +111,14 @@ mod tests {
         assert!(sent < log_id(5, 1));
         assert!(sent > log_id(4, synthetic(3, 100).index + 1_000));
         assert!(sent > synthetic(4, 200));
+    }
+
+    #[test]
+    fn a_real_entry_may_be_newer_than_a_synthetic_one_of_its_term() {
+        let (real, restarted) = (Some(log_id(5, 40)), Some(synthetic(5, 100)));
+        assert!(may_be_newer(real, restarted) && may_be_newer(restarted, real));
+        assert!(!may_be_newer(real, Some(synthetic(6, 100))) && !may_be_newer(restarted, Some(log_id(6, 41))));
+        assert!(!may_be_newer(real, real) && !may_be_newer(None, restarted));
     }
 
     #[test]

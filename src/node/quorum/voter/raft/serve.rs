@@ -6,9 +6,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use host::sync::Mutex;
 use openraft::ServerState;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
 use tokio::sync::{Mutex as AsyncMutex, mpsc, oneshot};
 
+use super::empty_voter::EmptyVoter;
 use super::peers::LeaderMessageGuard;
 use super::probes::Change;
 use super::transfer::{PartOutcome, Reassembly};
@@ -36,6 +37,7 @@ pub(crate) struct Server {
     journal: Arc<Journal>,
     state_machine: Arc<Mutex<MetadataStateMachine>>,
     election_timer: Arc<ElectionTimer>,
+    empty_voter: EmptyVoter,
     probes: Arc<Probes>,
     incoming: AsyncMutex<Option<Incoming>>,
     reassembly: Reassembly,
@@ -68,7 +70,19 @@ impl Server {
         restarts: mpsc::Sender<RestartRequest>,
     ) -> Self {
         let (incoming, reassembly) = (AsyncMutex::new(None), Reassembly::default());
-        Self { raft, peers, journal, state_machine, election_timer, probes, incoming, reassembly, restarts }
+        let empty_voter = EmptyVoter::new(peers.clone(), journal.clone());
+        Self {
+            raft,
+            peers,
+            journal,
+            state_machine,
+            election_timer,
+            empty_voter,
+            probes,
+            incoming,
+            reassembly,
+            restarts,
+        }
     }
 
     /// Processes a request, and returns the response. On an error, the connection must be closed.
@@ -102,12 +116,18 @@ impl Server {
                 Message::LegitimacyResponse(split::legitimacy(&self.peers, &self.probes.history, from.id).await?)
             }
             Message::PreVote { last, .. } => Message::PreVoteResponse {
-                granted: self.may_be_voter(from, last) && self.election_timer.grant_pre_vote(&self.raft, from, last),
+                granted: self.may_be_voter(from, last)
+                    && !self.empty_voter.withholds_vote(from, last)
+                    && self.election_timer.grant_pre_vote(&self.raft, from, last),
             },
             Message::Vote(request) if !self.may_be_voter(from, request.last_log_id) => {
                 return Err(MessageError::NotAVoter);
             }
             Message::Vote(_) if self.peers.refuses(from) => return Err(MessageError::Refused),
+            Message::Vote(request) if self.empty_voter.withholds_vote(from, request.last_log_id) => {
+                let vote = self.raft.server_metrics().borrow().vote;
+                Message::VoteResponse(VoteResponse { vote, vote_granted: false, last_log_id: None })
+            }
             Message::Vote(request) => self.vote(request).await?,
             Message::Append(request) => self.append(from, request).await?,
             Message::Part { vote, transfer, at, total, bytes } => {
