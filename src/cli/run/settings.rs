@@ -54,6 +54,7 @@ pub(super) fn of_cluster(nodes: u8, voters: &[SocketAddr]) -> Settings {
         ("transaction.state.log.replication.factor", replicas.to_string()),
         ("transaction.state.log.min.isr", min_isr.to_string()),
         ("group.initial.rebalance.delay.ms", "0".to_owned()),
+        (config::preset::WITHOUT_SYNCS.0, config::preset::WITHOUT_SYNCS.1.to_owned()),
     ])
 }
 

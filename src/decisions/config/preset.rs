@@ -4,6 +4,10 @@ use sorting::Collect as _;
 
 use crate::Settings;
 
+/// The setting that lets a leader which is alone in its ISR answer acks=all without a sync, as Kafka does. The value is
+/// Kafka's default. It is meant for clusters whose data is thrown away.
+pub const WITHOUT_SYNCS: (&str, &str) = ("log.flush.interval.messages", "9223372036854775807");
+
 /// Returns the settings of a single-node cluster, which `ottla` uses if it is given no configuration file: broker and
 /// controller in one process, listeners on 127.0.0.1 only, data in `./ottla-data`, replication factor 1. The other
 /// values are those of Kafka's quickstart.

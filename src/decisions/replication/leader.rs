@@ -10,12 +10,15 @@
 //! 4. Each of these returns [`LeaderEffects`]. Publish the new high watermark, and send the ISR change to the
 //!    controller (AlterPartition).
 //! 5. Pass the response to [`Leader::on_isr_change_result`]. One ISR change is in flight at a time.
+//! 6. Call [`Leader::protect`] before [`Leader::on_appended`] if the append has acks=all. After each event, ask
+//!    [`Leader::next_sync`] whether to sync the log, and report the end of that sync with [`Leader::on_synced`].
 //!
 //! Drop the [`Leader`] when another broker becomes leader.
 
 mod high_watermark;
 mod invariants;
 mod isr;
+mod lone;
 mod progress;
 mod replica_selector;
 #[cfg(test)]
@@ -26,10 +29,12 @@ use std::collections::BTreeMap;
 use model::{BrokerEpoch, DirectoryId, ErrorCode, LeaderEpoch, NodeId, Offset, PartitionEpoch, Timestamp};
 
 pub use isr::{Eviction, IsrChange, IsrChangeResult};
+pub use lone::LoneSync;
 pub use progress::FollowerFetch;
 pub use replica_selector::{Candidate, closest_replica};
 
 use isr::PendingIsrChange;
+use lone::Protection;
 use progress::Progress;
 
 /// The registration of a partition that this broker leads: its epochs, replicas and ISR in the cluster metadata.
@@ -99,6 +104,8 @@ pub struct Leader {
     high_watermark: Offset,
     min_insync: usize,
     lag_max_ms: i64,
+    syncs_alone: bool,
+    protection: Protection,
 }
 
 /// The configuration for ISR management.
@@ -108,6 +115,8 @@ pub struct IsrConfig {
     pub min_insync: usize,
     /// `replica.lag.time.max.ms`.
     pub lag_max_ms: i64,
+    /// True if a leader that is alone in its ISR commits acks=all records only once they are on its disk.
+    pub syncs_alone: bool,
 }
 
 impl Leader {
@@ -140,6 +149,8 @@ impl Leader {
             high_watermark,
             min_insync: config.min_insync,
             lag_max_ms: config.lag_max_ms,
+            syncs_alone: config.syncs_alone,
+            protection: Protection::of_inherited(end),
         };
         leader.update_assignment_and_isr(leadership);
         for (id, progress) in &mut leader.followers {
@@ -195,6 +206,7 @@ impl Leader {
     pub fn on_config(&mut self, config: IsrConfig, now: Timestamp, brokers: &impl BrokerView) -> LeaderEffects {
         self.min_insync = config.min_insync;
         self.lag_max_ms = config.lag_max_ms;
+        self.syncs_alone = config.syncs_alone;
         self.advance_high_watermark(now, brokers)
     }
 

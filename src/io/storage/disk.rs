@@ -17,15 +17,28 @@ use crate::space::Volume;
 const SLOW_MS: i64 = 500;
 /// A write that has lasted for this many milliseconds makes its disk count as stalled.
 pub const STALL_MS: i64 = 5_000;
+/// How many milliseconds of a lone leader's sync do not count towards a slow or stalled disk.
+///
+/// When a broker dies, the survivors become lone leaders and sync all that the page cache has collected. At 250 MB/s, a
+/// healthy disk needs 40 seconds for 10 GB. Even a sync of a few bytes waits behind that backlog, so the allowance
+/// cannot depend on the log's own size. Being patient costs little, because a lone leader has no successor anyway.
+const BACKLOG_MS: i64 = 55_000;
+/// How many logs of a disk are synced at once as a precaution. The number is small to leave the disk to the writers.
+const PRECAUTIONS: usize = 2;
 
 /// The disk of a log directory.
 #[derive(Debug)]
 pub struct Disk {
     /// Permits for writes. A task takes one before it changes a log.
     pub writes: Arc<Turns>,
-    /// Permits for syncs. A task takes one before it syncs a leader's log. These permits are separate from those in
-    /// `writes`, so that appends to other logs do not queue behind syncs.
+    /// Permits for syncs. A task takes one before it syncs a leader's log for `flush.messages`. These permits are
+    /// separate from those in `writes`, so that appends to other logs do not queue behind syncs.
     pub syncs: Arc<Turns>,
+    /// Permits for the syncs that acks=all waits for while a leader is alone in its ISR.
+    pub lone_syncs: Arc<Turns>,
+    /// Permits for the syncs of such a leader that nothing waits for. Thousands of idle partitions may need one when a
+    /// broker dies, and writers must not queue behind them.
+    pub precautions: Arc<Turns>,
     /// Permits for reads. A task takes one before a read that may miss the page cache.
     pub reads: Arc<Turns>,
     /// The appended records that should go to the disk now.
@@ -61,6 +74,8 @@ impl Default for Disk {
         Self {
             writes,
             syncs: Turns::new(Turns::per_disk()),
+            lone_syncs: Turns::new(Turns::per_disk()),
+            precautions: Turns::new(PRECAUTIONS),
             reads,
             write_back,
             volume: Arc::default(),
@@ -79,9 +94,11 @@ impl Default for Disk {
 }
 
 impl Disk {
-    /// Returns for how many milliseconds the oldest write or sync has lasted.
+    /// Returns for how many milliseconds the oldest write or sync has lasted. The first `BACKLOG_MS` of a lone leader's
+    /// sync are not counted.
     pub fn longest_write_ms(&self) -> i64 {
-        self.writes.longest_ms().max(self.syncs.longest_ms())
+        let lone_ms = self.lone_syncs.longest_ms().max(self.precautions.longest_ms());
+        self.writes.longest_ms().max(self.syncs.longest_ms()).max(lone_ms - BACKLOG_MS)
     }
 
     /// Returns true while a write is taking longer than usual. Writes to the disk's other logs may still be fast.

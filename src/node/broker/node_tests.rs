@@ -69,6 +69,7 @@ fn node_config(id: i32, dir: &tempfile::TempDir, extra: &[(&str, &str)]) -> Node
         ("log.dirs", dir.path().display().to_string()),
         ("replica.lag.time.max.ms", "1000".to_owned()),
         ("replica.fetch.backoff.ms", "20".to_owned()),
+        (preset::WITHOUT_SYNCS.0, preset::WITHOUT_SYNCS.1.to_owned()),
     ] {
         settings.insert(key.into(), value);
     }

@@ -170,7 +170,7 @@ impl CoordinatorShard for Sum {
 fn partition(dir: &std::path::Path, isr: &[i32]) -> Arc<Partition> {
     let log = Log::open(OpenOptions::new(dir, LogConfig::default()), Timestamp(0)).unwrap();
     let id = TopicPartition { topic: Sum::TOPIC.into(), partition: PartitionIndex(0) };
-    let partition = Partition::new(id, host::random::uuid(), Arc::new(log), Rules::default(), Arc::default());
+    let partition = Arc::new(Partition::new(id, host::random::uuid(), Arc::new(log), Rules::default(), Arc::default()));
     let (replicas, isr) = (vec![NodeId(1), NodeId(2)], isr.iter().copied().map(NodeId).collect());
     let leadership = PartitionLeadership {
         leader_epoch: EPOCH,
@@ -181,7 +181,7 @@ fn partition(dir: &std::path::Path, isr: &[i32]) -> Arc<Partition> {
         directories: Vec::new(),
     };
     partition.become_leader(NodeId(1), leadership, 30_000).unwrap();
-    Arc::new(partition)
+    partition
 }
 
 const EPOCH: LeaderEpoch = LeaderEpoch(3);

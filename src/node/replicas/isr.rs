@@ -141,7 +141,7 @@ impl IsrManager {
     /// NOT_LEADER_OR_FOLLOWER.
     pub(crate) fn record_follower_fetch(
         &self,
-        partition: &Partition,
+        partition: &Arc<Partition>,
         fetch: FollowerFetch,
         request_epoch: i32,
     ) -> Result<(), ErrorCode> {

@@ -7,6 +7,7 @@ mod future_replica;
 mod health;
 mod invariants;
 mod leading;
+mod lone_syncs;
 mod mirrored;
 mod queries;
 mod rest;
@@ -93,6 +94,11 @@ pub struct Partition {
     /// True while this replica is being added by a reassignment of the kind that the controller begins by itself.
     pub(crate) is_being_added: AtomicBool,
     pub(crate) planned_change: successor::PlannedChange,
+    /// True while a reassignment is moving the partition to a single replica.
+    pub(crate) is_moving_to_one: AtomicBool,
+    /// Held by a leader from the start of an append until the leader state knows of it. Otherwise an acks=1 append could
+    /// be reported first, and take the high watermark past an earlier acks=all append that still needs its sync.
+    appending: Mutex<()>,
     /// Held by a fetcher while it changes the log. The value counts how often the partition was assigned to a fetcher,
     /// so that work from an earlier assignment can be recognized as outdated.
     pub(crate) fetching: Mutex<u64>,
@@ -159,6 +165,8 @@ impl Partition {
             health: Mutex::default(),
             is_being_added: AtomicBool::new(false),
             planned_change: successor::PlannedChange::default(),
+            is_moving_to_one: AtomicBool::new(false),
+            appending: Mutex::default(),
             fetching: Mutex::default(),
             altering: Mutex::default(),
             membership: Mutex::default(),
@@ -198,7 +206,7 @@ impl Partition {
     /// # Errors
     /// The log is offline or closed, and cannot start the new leader epoch.
     pub fn become_leader(
-        &self,
+        self: &Arc<Self>,
         me: NodeId,
         leadership: PartitionLeadership,
         lag_max_ms: i64,
@@ -238,9 +246,13 @@ impl Partition {
             Role::Leader { leader, .. } => update(leader.get_mut(), leadership),
             Role::Follower { last_term } => {
                 let (end, high_watermark) = (self.log().end_offset(), self.log().high_watermark());
-                let (mut leader, effects) =
+                let (mut leader, mut effects) =
                     Leader::new(me, leadership, end, high_watermark, isr_config, now, &*self.brokers);
                 leader.require_start(self.log().start_offset());
+                if self.log().recovery_point() >= end {
+                    let synced = leader.on_synced(None, end, now, &*self.brokers);
+                    effects.high_watermark = synced.high_watermark.or(effects.high_watermark);
+                }
                 // Assume that an earlier leader has acknowledged all records in the log before they were replicated.
                 let acknowledged_early = AtomicI64::new(end.0);
                 *role = Role::Leader { leader: Mutex::new(leader), leader_term: *last_term + 1, acknowledged_early };
@@ -253,6 +265,9 @@ impl Partition {
         // Update the high watermark before releasing the lock on `role`. After that, a move to another log directory
         // may replace the log, and the new log would miss the update.
         self.apply_effects(&self.log(), &effects);
+        if let Role::Leader { leader, leader_term, .. } = &mut *role {
+            self.start_lone_sync(leader.get_mut(), *leader_term);
+        }
         self.assert_role(&role);
         drop(role);
         // Wake DeleteRecords requests: they may be waiting for a replica that has just been removed from the partition.
@@ -320,7 +335,11 @@ impl Partition {
     /// NOT_LEADER_OR_FOLLOWER; UNKNOWN_LEADER_EPOCH if the follower is not a known replica; and the errors of
     /// [`Partition::check_epoch`]. A fetch with a different leader epoch must not count as replication progress,
     /// because the follower may have truncated its log after sending the fetch.
-    pub fn on_follower_fetch(&self, fetch: FollowerFetch, claimed: i32) -> Result<Option<IsrChange>, ErrorCode> {
+    pub fn on_follower_fetch(
+        self: &Arc<Self>,
+        fetch: FollowerFetch,
+        claimed: i32,
+    ) -> Result<Option<IsrChange>, ErrorCode> {
         let decide = |leader: &mut Leader, now| {
             self.check_epoch(claimed)?;
             leader.on_follower_fetch(fetch, now, &*self.brokers)
@@ -331,18 +350,18 @@ impl Partition {
     /// Recomputes the high watermark after brokers were fenced, unfenced or registered again. The high watermark also
     /// waits for followers that have caught up and are about to join the ISR, so it may advance when one of them is
     /// fenced.
-    pub fn on_brokers_changed(&self) {
+    pub fn on_brokers_changed(self: &Arc<Self>) {
         let _ = self.decide(|leader, now| Ok(leader.on_brokers_changed(now, &*self.brokers)));
         self.delayed_deletes.wake();
     }
 
     /// Handles the controller's response to an ISR change, and returns the next change if one is needed.
-    pub fn on_isr_change_result(&self, change: &IsrChange, result: IsrChangeResult) -> Option<IsrChange> {
+    pub fn on_isr_change_result(self: &Arc<Self>, change: &IsrChange, result: IsrChangeResult) -> Option<IsrChange> {
         self.decide(|leader, now| Ok(leader.on_isr_change_result(change, result, now, &*self.brokers)))?.ok()?
     }
 
     /// Returns an ISR change if a follower has not caught up for `replica.lag.time.max.ms`.
-    pub fn on_tick(&self) -> Option<IsrChange> {
+    pub fn on_tick(self: &Arc<Self>) -> Option<IsrChange> {
         self.decide(|leader, now| Ok(leader.on_tick(now, &*self.brokers)))?.ok()?
     }
 
@@ -362,7 +381,7 @@ impl Partition {
     }
 
     /// Applies `min.insync.replicas` and `replica.lag.time.max.ms`.
-    pub fn set_isr_config(&self, min_insync_replicas: i32, lag_max_ms: i64) {
+    pub fn set_isr_config(self: &Arc<Self>, min_insync_replicas: i32, lag_max_ms: i64) {
         self.set_min_isr(min_insync_replicas);
         let isr_config = self.isr_config(lag_max_ms);
         let _ = self.decide(|leader, now| Ok(leader.on_config(isr_config, now, &*self.brokers)));
@@ -403,18 +422,21 @@ impl Partition {
 
     fn isr_config(&self, lag_max_ms: i64) -> IsrConfig {
         let min_insync = self.min_insync_replicas.load(Ordering::Relaxed).max(1) as usize;
-        IsrConfig { min_insync, lag_max_ms }
+        IsrConfig { min_insync, lag_max_ms, syncs_alone: self.log().config().syncs_alone }
     }
 
     /// Calls `handle_event` on the leader state, and passes the result to [`Partition::apply_effects`]. Returns the ISR
     /// change to propose, if any; the outer `None` means that this broker is not the leader.
     fn decide(
-        &self,
+        self: &Arc<Self>,
         handle_event: impl FnOnce(&mut Leader, Timestamp) -> Result<LeaderEffects, ErrorCode>,
     ) -> Option<Result<Option<IsrChange>, ErrorCode>> {
         let role = self.role.read();
-        let Role::Leader { leader, .. } = &*role else { return None };
-        let decided = handle_event(&mut leader.lock(), host::clock::uptime());
+        let Role::Leader { leader, leader_term, .. } = &*role else { return None };
+        let mut leader = leader.lock();
+        let decided = handle_event(&mut leader, host::clock::uptime());
+        self.start_lone_sync(&mut leader, *leader_term);
+        drop(leader);
         Some(decided.map(|effects| {
             self.apply_effects(&self.log(), &effects);
             effects.isr_change

@@ -50,7 +50,10 @@ impl TestBroker {
             let (broker_id, broker_epoch) = (NodeId(id), BrokerEpoch(10 + i64::from(id)));
             image.replay(&RegisterBrokerRecord { broker_id, broker_epoch, fenced: false, ..Default::default() }.into());
         }
-        let config = Arc::new(ArcSwap::from_pointee(NodeConfig::from_settings(config::preset::single_node()).unwrap()));
+        let mut settings = config::preset::single_node();
+        let (key, value) = config::preset::WITHOUT_SYNCS;
+        settings.insert(key.to_owned(), value.to_owned());
+        let config = Arc::new(ArcSwap::from_pointee(NodeConfig::from_settings(settings).unwrap()));
         let metadata = Arc::new(MetadataCache::new("c".into(), config, Published { image, offset: 0 }));
         metadata.set_epoch(BrokerEpoch(11));
         let (sender, receiver) = mpsc::unbounded_channel();

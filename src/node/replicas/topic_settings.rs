@@ -64,6 +64,7 @@ impl TopicSettings {
                 let mut settings = Self::from_config(node, &config, is_tiered);
                 let ends = image.topic(topic).into_iter().flat_map(|it| [it.partitions.first(), it.partitions.last()]);
                 settings.log.is_replicated = ends.flatten().any(|(_, partition)| partition.replicas.len() > 1);
+                settings.log.syncs_alone = !sets_flush_messages(node, &overrides);
                 settings.rules.writers = writers;
                 if writers != Writers::Clients {
                     settings.leave_deletes_to_source(image, topic);
@@ -71,7 +72,7 @@ impl TopicSettings {
                 settings
             }
             Err(_) => Self {
-                log: LogConfig::default(),
+                log: LogConfig { syncs_alone: !sets_flush_messages(node, &overrides), ..LogConfig::default() },
                 rules: Rules { writers, ..Rules::default() },
                 min_insync_replicas: 1,
                 allows_unclean_election: false,
@@ -108,6 +109,7 @@ impl TopicSettings {
             segment_index_bytes: topic.segment_index_bytes.max(0) as u64,
             index_interval_bytes: topic.index_interval_bytes.max(0) as u64,
             flush_messages: topic.flush_messages,
+            syncs_alone: true,
             flush_ms: topic.flush_ms,
             retention_bytes: topic.retention_bytes,
             retention_ms: topic.retention_ms,
@@ -155,6 +157,12 @@ impl TopicSettings {
     }
 }
 
+/// Returns true if somebody has chosen after how many records the topic is synced. Kafka's default counts as a choice
+/// too, if it is spelled out.
+fn sets_flush_messages(node: &NodeConfig, overrides: &config::Settings) -> bool {
+    overrides.contains_key("flush.messages") || node.settings().contains_key("log.flush.interval.messages")
+}
+
 fn compression_target(topic: &TopicConfig) -> TargetCompression {
     let (codec, level) = match topic.compression_type.as_str() {
         "uncompressed" => (Compression::None, None),
@@ -197,6 +205,13 @@ mod tests {
         let topic = settings(&[], &overrides);
         assert!(topic.log.compact && !topic.log.delete);
         assert_eq!(topic.min_insync_replicas, 2);
+    }
+
+    #[test]
+    fn only_a_set_number_of_messages_turns_off_the_syncs_of_a_lone_leader() {
+        assert!(settings(&[("log.flush.interval.ms", "1000")], &[("flush.ms", "1000")]).log.syncs_alone);
+        assert!(!settings(&[config::preset::WITHOUT_SYNCS], &[]).log.syncs_alone);
+        assert!(!settings(&[], &[("flush.messages", "10")]).log.syncs_alone);
     }
 
     #[test]

@@ -56,6 +56,7 @@ async fn start(dir: &Path, more: &[(&str, &str)]) -> Running {
         ("log.dirs", &*data),
         ("offsets.topic.num.partitions", "1"),
         ("transaction.state.log.num.partitions", "1"),
+        preset::WITHOUT_SYNCS,
     ];
     let all = common.iter().chain(more);
     settings.extend(all.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));

@@ -40,7 +40,7 @@ keys! {
     "log.index.interval.bytes" Int "4096" at_least(0), Medium ClusterWide,
         "Bytes of log between two entries of the offset index. Topics override it with index.interval.bytes.";
     "log.flush.interval.messages" Long "9223372036854775807" at_least(1), High ClusterWide,
-        "Number of records after which a partition is flushed to disk. Topics override it with flush.messages.";
+        "Number of records after which a partition is flushed to disk. Topics override it with flush.messages. Unless either is set, acks=all waits for a flush if the leader is alone in its ISR.";
     "log.segment.delete.delay.ms" Long "60000" at_least(0), High ClusterWide,
         "Delay before the files of a deleted segment are removed, because they may still be read. Topics override it with file.delete.delay.ms.";
     "log.flush.scheduler.interval.ms" Long "9223372036854775807" any(), High ReadOnly,
@@ -58,7 +58,7 @@ keys! {
     "auto.create.topics.enable" Boolean "true" any(), High ReadOnly,
         "Creates missing topics when a client requests their metadata and permits the creation.";
     "min.insync.replicas" Int "1" at_least(1), High ClusterWide,
-        "Minimum number of in-sync replicas, including the leader, to produce with acks=all. Topics can override it. If nobody sets it, it becomes 2 when the third broker of a new cluster registers, and topics with two replicas get 1.";
+        "Minimum number of in-sync replicas, including the leader, to produce with acks=all. Topics can override it. If unset, it becomes 2 when a new cluster gets its third broker.";
     "log.message.timestamp.type" String "CreateTime" Validator::OneOf(&["CreateTime", "LogAppendTime"]), Medium ClusterWide,
         "Timestamp of records: that of the producer (CreateTime) or of the broker (LogAppendTime). Topics override it with message.timestamp.type.";
     "log.message.timestamp.before.max.ms" Long "9223372036854775807" at_least(0), Medium ClusterWide,

@@ -14,7 +14,7 @@ keys! {
     "segment.index.bytes" Int "10485760" at_least(4), Medium Resource,
         "Maximum size of an offset index. A segment is rolled when its index is full.";
     "flush.messages" Long "9223372036854775807" at_least(1), Medium Resource,
-        "Number of records after which the partition is flushed to disk. Prefer replication for durability.";
+        "Number of records after which the partition is flushed to disk. Any value that is set, even the default, turns off the flush that acks=all waits for while a leader is alone in its ISR.";
     "flush.ms" Long "9223372036854775807" at_least(0), Medium Resource,
         "Maximum time before a record is flushed to disk. Prefer replication for durability.";
     "retention.bytes" Long "-1" any(), Medium Resource,

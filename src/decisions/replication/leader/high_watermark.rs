@@ -8,14 +8,14 @@ use super::{BrokerView, Leader, LeaderEffects};
 impl Leader {
     /// Advances the high watermark to the lowest log end offset of the replicas in the maximal ISR (see
     /// [`Leader::in_maximal_isr`]). The high watermark also waits for followers that have caught up and may join the
-    /// ISR.
+    /// ISR, and for the sync of a leader that is alone in its ISR (see [`Leader::commit_limit`]).
     ///
     /// Does nothing with fewer than `min.insync.replicas` in the ISR (KIP-966).
     pub(super) fn advance_high_watermark(&mut self, now: Timestamp, brokers: &impl BrokerView) -> LeaderEffects {
         if self.isr.len() < self.effective_min_isr() {
             return LeaderEffects::default();
         }
-        let mut committed = self.end;
+        let mut committed = self.commit_limit();
         for (id, progress) in self.followers.iter().filter(|(_, progress)| progress.end() < self.end) {
             if progress.end() < committed
                 && (self.in_maximal_isr(*id) || self.would_join_isr(*id, progress, now, brokers))

@@ -1,5 +1,7 @@
 //! Tests of a partition that broker 1 leads, with brokers 2 and 3 as followers.
 
+mod lone;
+
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
@@ -34,7 +36,7 @@ struct Case {
     now: i64,
 }
 
-const CONFIG: IsrConfig = IsrConfig { min_insync: 2, lag_max_ms: 1_000 };
+const CONFIG: IsrConfig = IsrConfig { min_insync: 2, lag_max_ms: 1_000, syncs_alone: false };
 
 fn nodes(ids: &[i32]) -> Vec<NodeId> {
     ids.iter().copied().map(NodeId).collect()

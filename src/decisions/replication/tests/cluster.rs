@@ -202,7 +202,7 @@ impl Cluster {
     }
 
     fn config(&self) -> IsrConfig {
-        IsrConfig { min_insync: self.min_insync, lag_max_ms: LAG }
+        IsrConfig { min_insync: self.min_insync, lag_max_ms: LAG, syncs_alone: false }
     }
 
     /// Applies up to `versions` versions of the metadata on a broker, one after the other.

@@ -15,6 +15,8 @@ pub struct LogConfig {
     pub index_interval_bytes: u64,
     /// `flush.messages`: sync after this many records.
     pub flush_messages: i64,
+    /// True if a leader that is alone in its ISR syncs acks=all records before it commits them. Kafka never does.
+    pub syncs_alone: bool,
     /// `flush.ms`: sync unsynced records at this interval.
     pub flush_ms: i64,
     /// `retention.bytes`: delete the oldest segments, but keep at least this many bytes; no limit if negative.
@@ -74,6 +76,7 @@ impl Default for LogConfig {
             segment_index_bytes: 10 << 20,
             index_interval_bytes: 4096,
             flush_messages: i64::MAX,
+            syncs_alone: false,
             flush_ms: i64::MAX,
             retention_bytes: -1,
             retention_ms: 7 * 24 * 3_600_000,

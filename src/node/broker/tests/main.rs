@@ -23,6 +23,7 @@ mod hangs;
 mod healing;
 mod lab;
 mod leases;
+mod lone_leaders;
 mod names;
 mod offline_dirs;
 mod open_transactions;

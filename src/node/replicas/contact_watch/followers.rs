@@ -117,7 +117,7 @@ impl LostFollowers {
     fn evict(
         &self,
         me: NodeId,
-        partition: &Partition,
+        partition: &Arc<Partition>,
         followers: &[InSyncFollower],
         earlier: &[InSyncFollower],
         fetches: &Fetches,

@@ -37,6 +37,11 @@ impl<P> DelayedProduce<P> {
         Self { at, partition, end_offset, leader_term, acks, needs_sync }
     }
 
+    /// Returns true if the append is waiting for the leader's disk.
+    fn awaits_sync(&self) -> bool {
+        self.needs_sync || (self.acks == Acks::All && self.partition.awaits_lone_sync(self.end_offset))
+    }
+
     /// Returns `None` while the append waits.
     fn outcome(&mut self) -> Option<Result<(), ErrorCode>> {
         if self.needs_sync {
@@ -80,7 +85,7 @@ pub async fn wait_for_isr<P>(
         if delayed.is_empty() || !in_time {
             return;
         }
-        if delayed.iter().any(|delayed| delayed.needs_sync) {
+        if delayed.iter().any(DelayedProduce::awaits_sync) {
             watcher.notified().await;
         } else if delayed.iter().any(|delayed| delayed.acks != Acks::All) {
             let _ = host::task::timeout(LEASE_CHECK, watcher.notified()).await;

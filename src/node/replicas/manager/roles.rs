@@ -112,7 +112,7 @@ impl ReplicaManager {
         let metrics = self.metrics.topics.of(&at.topic);
         let mut partition = Partition::new(at, it.topic.id, log, settings.rules.clone(), self.brokers.clone());
         partition.metrics = metrics;
-        partition.set_isr_config(settings.min_insync_replicas, self.lag_max_ms());
+        partition.set_min_isr(settings.min_insync_replicas);
         partition.set_throttled(settings.throttled.of(it.index));
         let partition = self.partitions.insert(partition);
         self.waiting.remove(partition.key());
@@ -291,10 +291,12 @@ impl ReplicaManager {
         });
         let is_being_removed = registered.removing_replicas.contains(&self.metadata.id());
         partition.planned_change.is_being_removed.store(is_being_removed, Relaxed);
+        let staying = registered.replicas.len().saturating_sub(registered.removing_replicas.len());
+        partition.is_moving_to_one.store(is_replicated && staying == 1, Relaxed);
         partition.is_being_added.store(is_added && is_automatic(&self.metadata.config().healing), Relaxed);
     }
 
-    fn lead(&self, partition: &Partition, registered: &PartitionRegistration) {
+    fn lead(&self, partition: &Arc<Partition>, registered: &PartitionRegistration) {
         let (epoch, epoch_before) = (registered.leader_epoch, partition.leader_epoch());
         let leadership = PartitionLeadership {
             leader_epoch: epoch,

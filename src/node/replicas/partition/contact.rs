@@ -1,6 +1,7 @@
 //! What a leader does about its [contact](crate::contacts) with the voters and its followers.
 
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
 
 use model::{NodeId, Offset};
@@ -90,7 +91,7 @@ impl Partition {
     }
 
     /// See [`Leader::evict`](replication::leader::Leader::evict).
-    pub(crate) fn evict(&self, followers: &[NodeId], cause: Eviction) -> Option<IsrChange> {
+    pub(crate) fn evict(self: &Arc<Self>, followers: &[NodeId], cause: Eviction) -> Option<IsrChange> {
         self.decide(|leader, _| Ok(leader.evict(followers, cause, &*self.brokers)))?.ok()?
     }
 }

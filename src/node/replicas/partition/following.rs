@@ -1,5 +1,7 @@
 //! Changes to the log of a follower: append, truncate, and start over at a new offset.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use model::{LeaderEpoch, Offset, Timestamp};
 use replication::validate::Writers;
 use storage::log::{AppendError, Beginning, StorageError};
@@ -49,6 +51,11 @@ impl Partition {
                 log.set_mirrored_tail(self.is_compacted_copy(&log))?;
                 log.append_fetched(fetched.bytes, fetched.log_start, epoch, now)?;
                 self.log_dir_move.wake();
+            }
+            // The fetch that shows this replica to have caught up also ends the reassignment, and the old replica is
+            // then deleted. The records were safe on that replica's disk, so they must be on this one by then.
+            if self.is_moving_to_one.load(Relaxed) && log.config().syncs_alone {
+                log.flush(log.end_offset())?;
             }
             log.follow(fetched.log_start, fetched.high_watermark)?;
             if log.high_watermark() > before {

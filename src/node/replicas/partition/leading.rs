@@ -24,7 +24,7 @@ pub enum Acks {
     None,
     /// The leader's log.
     Leader,
-    /// The ISR, which must have at least `min.insync.replicas` members.
+    /// The ISR, which must have at least `min.insync.replicas` members. If the leader is its only member, the disk.
     All,
 }
 
@@ -109,19 +109,26 @@ impl Partition {
         }
         let log = self.log();
         log.set_mirrored_tail(false).map_err(|error| LeaderAppendError::Log(error.into()))?;
+        let appending = self.appending.lock();
         let appended = log.append_as_leader(validated, current, now).map_err(LeaderAppendError::Log)?;
         // Report the end of this append to the leader state, not the end of the log. Another thread may have appended
         // records since, and if those need a sync, the high watermark must not pass them yet.
         let end = appended.last_offset.plus(1);
         let needs_sync = log.needs_sync(end);
+        let mut state = leader.lock();
+        if acks == Acks::All {
+            state.protect(end);
+        }
+        drop(appending);
         let mut acknowledged = None;
         if needs_sync {
+            drop(state);
             self.request_sync();
         } else {
-            let mut leader = leader.lock();
-            let effects = leader.on_appended(end, host::clock::uptime(), &*self.brokers);
-            acknowledged = leader.acknowledged(end);
-            drop(leader);
+            let effects = state.on_appended(end, host::clock::uptime(), &*self.brokers);
+            acknowledged = state.acknowledged(end);
+            self.start_lone_sync(&mut state, *leader_term);
+            drop(state);
             self.apply_effects(&log, &effects);
         }
         self.follower_fetches.on_new_records(&log);
@@ -203,7 +210,7 @@ impl Partition {
     }
 
     /// Returns the outcome of an acks=all append that ends at `end_offset` (exclusive), or `None` while it is still
-    /// being replicated.
+    /// being replicated or synced.
     pub fn acknowledged(&self, end_offset: Offset, leader_term: u64) -> Option<Result<(), ErrorCode>> {
         match &*self.role.read() {
             Role::Leader { leader, leader_term: current, .. } if *current == leader_term && !self.is_suspended() => {
@@ -214,7 +221,7 @@ impl Partition {
                 if outcome.is_none() && self.sends_clients_away() {
                     return Some(Err(ErrorCode::NotLeaderOrFollower));
                 }
-                outcome
+                outcome.or_else(|| self.syncs.failure().map(Err))
             }
             _ => Some(Err(ErrorCode::NotLeaderOrFollower)),
         }

@@ -4,6 +4,8 @@
 //! those. So when this cluster writes its own first batch, that batch begins a new epoch, which cannot be confused with
 //! any copied one.
 
+use std::sync::Arc;
+
 use model::batch::{Batch, BatchError, EndTransactionMarker, LEADER_EPOCH_AT};
 use model::{ErrorCode, InternalTopic, LeaderEpoch, Offset, Timestamp};
 use replication::producers::end_of_mirror;
@@ -29,7 +31,7 @@ impl Partition {
     /// # Errors
     /// The leader, the log or the topic's state has changed since the fetch, or the log refuses the first batch.
     pub fn append_copied(
-        &self,
+        self: &Arc<Self>,
         epoch: LeaderEpoch,
         copied: &Copied<'_>,
         now: Timestamp,
@@ -63,7 +65,7 @@ impl Partition {
     /// # Errors
     /// The leader, the log or the topic's state has changed, the producers are not known yet, or the disk has failed.
     pub fn stop_copy(
-        &self,
+        self: &Arc<Self>,
         epoch: LeaderEpoch,
         skipped_to: Offset,
         now: Timestamp,
@@ -135,7 +137,7 @@ impl Partition {
     }
 
     fn as_mirror(
-        &self,
+        self: &Arc<Self>,
         epoch: LeaderEpoch,
         writers: Writers,
         end: Offset,
@@ -154,7 +156,9 @@ impl Partition {
         debug_assert!(log.start_offset() >= start, "a copy's start should not go back on its leader");
         debug_assert!(log.end_offset() >= end, "a copy's end should not go back on its leader");
         let (end, mut leader) = (log.end_offset(), leader.lock());
+        leader.protect(end);
         let mut effects = leader.on_appended(end, host::clock::uptime(), &*self.brokers);
+        self.start_lone_sync(&mut leader, *leader_term);
         // Wake the requests that wait for the high watermark, even if `leader` has not advanced it. The log keeps a
         // high watermark of its own, which jumps if `write` has started the log over at a later offset.
         effects.high_watermark = Some(leader.high_watermark());

@@ -15,7 +15,7 @@ impl Partition {
     /// follower is in sync, has all records, and knows that they are committed. This call then counts as a fetch by the
     /// follower. `alarm` tells the fetch session of the next append or change of the metadata.
     pub fn begin_follower_rest(
-        &self,
+        self: &Arc<Self>,
         follower: NodeId,
         broker_epoch: BrokerEpoch,
         quiet: &Quiet,

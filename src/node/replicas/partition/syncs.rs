@@ -32,6 +32,10 @@ impl Syncs {
         self.failure.get().copied()
     }
 
+    pub(super) fn fail(&self, failure: ErrorCode) {
+        self.failure.get_or_init(|| failure);
+    }
+
     /// Marks the syncs as pending. Returns true if no task was running, so the caller must do the sync.
     fn begin(&self) -> bool {
         !self.are_pending.swap(true, SeqCst)
@@ -42,6 +46,15 @@ impl Syncs {
     /// check whether they need another sync.
     fn end(&self) {
         self.are_pending.swap(false, SeqCst);
+    }
+}
+
+/// Returns the error for the appends whose sync has failed.
+pub(super) fn code_of(error: &StorageError) -> ErrorCode {
+    match error {
+        StorageError::Closed => ErrorCode::NotLeaderOrFollower,
+        // The log has told its directory of the failure.
+        _ => ErrorCode::KafkaStorageError,
     }
 }
 
@@ -70,17 +83,16 @@ impl Partition {
             match synced.await {
                 Ok(Ok(Next::Sync)) => {}
                 Ok(Ok(Next::End)) => return,
-                Ok(Err(StorageError::Closed)) => break ErrorCode::NotLeaderOrFollower,
-                // The log has told its directory of the failure.
-                Ok(Err(_)) | Err(_) => break ErrorCode::KafkaStorageError,
+                Ok(Err(error)) => break code_of(&error),
+                Err(_) => break ErrorCode::KafkaStorageError,
             }
         };
-        self.syncs.failure.get_or_init(|| failure);
+        self.syncs.fail(failure);
         self.syncs.end();
         self.delayed_produces.wake();
     }
 
-    fn sync_once(&self) -> Result<Next, StorageError> {
+    fn sync_once(self: &Arc<Self>) -> Result<Next, StorageError> {
         let role = self.role.hold();
         let log = self.log();
         log.sync_if_needed()?;
@@ -89,8 +101,11 @@ impl Partition {
         let end = log.end_offset();
         let needs_another = log.needs_sync(end);
         let released = if needs_another { log.recovery_point() } else { end };
-        if let Role::Leader { leader, .. } = &*role {
-            let effects = leader.lock().on_appended(released, host::clock::uptime(), &*self.brokers);
+        if let Role::Leader { leader, leader_term, .. } = &*role {
+            let mut leader = leader.lock();
+            let effects = leader.on_appended(released, host::clock::uptime(), &*self.brokers);
+            self.start_lone_sync(&mut leader, *leader_term);
+            drop(leader);
             self.apply_effects(&log, &effects);
         }
         self.delayed_produces.wake();

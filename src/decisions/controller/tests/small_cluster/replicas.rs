@@ -72,7 +72,7 @@ impl Cluster {
             self.lead(|leader, metadata| leader.on_brokers_changed(NOW, metadata));
             return;
         }
-        let config = IsrConfig { min_insync: self.left.min_isr, lag_max_ms: LAG_MAX_MS };
+        let config = IsrConfig { min_insync: self.left.min_isr, lag_max_ms: LAG_MAX_MS, syncs_alone: false };
         let log = self.log_mut(id);
         let end = log.end();
         assert!(log.latest_epoch() < Some(partition.leader_epoch), "a new leader should have a new epoch");
