@@ -129,7 +129,9 @@ impl Role {
         roles.extend(has_administrator.then_some(Self::Administrator));
         roles.extend((shape.has_store || shape.cleanup.compacts).then_some(Self::LateConsumer));
         roles.extend(shape.cleanup.is_trimmed.then_some(Self::Trimmer));
-        roles.extend((shape.crashes == Crashes::Never || dice.one_in(4)).then_some(Self::LeaderAcksProducer));
+        // A lone leader commits acks=1 records without a sync, so a power cut may take them.
+        let has_leader_acks = (shape.crashes == Crashes::Never || dice.one_in(4)) && !shape.has_lone_leaders;
+        roles.extend(has_leader_acks.then_some(Self::LeaderAcksProducer));
         roles.extend([Self::Registrar; 2].into_iter().filter(|_| shape.has_registry));
         roles
     }

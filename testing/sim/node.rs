@@ -250,6 +250,9 @@ impl Node {
         if is_in_call {
             self.journal.count(Rare::CrashInCall);
         }
+        if crash == Crash::PowerOff && self.leads_alone() {
+            self.journal.count(Rare::LoneLeaderLosesPower);
+        }
         match crash {
             Crash::Kill => self.machine.kill(),
             Crash::PowerOff => self.machine.power_off(),
@@ -258,6 +261,18 @@ impl Node {
         if is_sound && !is_in_call && vote() != before {
             self.journal.violate("a vote is lost", format!("node {} had {before:?}, and has {:?}", self.id, vote()));
         }
+    }
+
+    /// Returns true if the node has committed records as a leader that relies on its own syncs.
+    fn leads_alone(&self) -> bool {
+        let Some(replicas) = self.probe().and_then(|probe| probe.replicas.upgrade()) else { return false };
+        replicas.partitions.all().iter().any(|partition| {
+            let log = partition.log();
+            !log.config().is_replicated
+                && log.config().syncs_alone
+                && partition.is_leader()
+                && log.high_watermark().0 > 0
+        })
     }
 
     /// Kills the node, and gives it new disks.

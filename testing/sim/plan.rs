@@ -33,7 +33,8 @@ const DESTINATION_PEACE_MS: u64 = 3_000;
 /// The crashes under which no acknowledged record may be lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Crashes {
-    /// Every batch is synced, and any nodes may lose power at once.
+    /// Every batch is synced, because of a setting or because its leader is the only replica. Any nodes may lose
+    /// power at once.
     AnyWithSyncs,
     /// Any processes may be killed at once, but no machine loses power.
     KillsOnly,
@@ -59,6 +60,9 @@ pub struct Shape {
     /// The number of partitions of [`TOPIC`].
     pub partitions: i32,
     pub replication: Replication,
+    /// True if the internal topics too have one replica, and no setting asks for syncs. Only the syncs of lone leaders
+    /// then protect the records from power cuts.
+    pub has_lone_leaders: bool,
     /// How [`TOPIC`] loses records.
     pub cleanup: Cleanup,
     /// True if brokers and consumers have racks, and consumers fetch from followers.
@@ -228,6 +232,7 @@ impl Shape {
             has_registry,
             partitions: dice.within(1..=3) as i32,
             replication: Replication::DEFAULT,
+            has_lone_leaders: false,
             cleanup: Cleanup::draw(dice, has_store),
             has_racks: dice.one_in(3),
             crashes,

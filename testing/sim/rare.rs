@@ -30,6 +30,7 @@ macro_rules! events {
 events! {
     Truncation "a follower truncates after an election", logged "log truncated";
     BelowMinIsr "an ISR falls below min.insync.replicas";
+    LoneLeaderLosesPower "a leader without followers or a flush setting loses power";
     EligibleElected "an eligible leader replica is elected";
     MostCompleteElected "the most complete replica is elected", logged "the most complete replica";
     WipedInBlackout "a broker loses its disks while all nodes are down";

@@ -5,7 +5,7 @@ use seed::Dice;
 use crate::dice::Draw;
 use crate::plan::{Crashes, Shape};
 
-/// The replication of the checked topic. Internal topics always have the default.
+/// The replication of the checked topic. Internal topics have the default, unless [`Shape::has_lone_leaders`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Replication {
     pub replicas: usize,
@@ -54,6 +54,9 @@ pub fn tune(dice: &mut Dice, shape: &mut Shape) {
     if shape.crashes == Crashes::Never && shape.outcast.is_none() && dice.one_in(3) {
         plan_changes(shape);
     }
+    if shape.crashes == Crashes::AnyWithSyncs && shape.replication.replicas == 1 && !dice.one_in(5) {
+        rely_on_lone_leaders(shape);
+    }
 }
 
 /// Makes a run one of planned changes. Its followers lag by a tenth of a second, so that a new leader would often lack
@@ -62,4 +65,17 @@ fn plan_changes(shape: &mut Shape) {
     shape.has_only_planned_changes = true;
     shape.settings.retain(|(key, _)| !key.starts_with("replica.fetch."));
     shape.settings.extend([("replica.fetch.min.bytes", 1 << 20), ("replica.fetch.wait.max.ms", 100)]);
+}
+
+/// Gives the coordinators' topics one replica too, and removes the flush settings.
+fn rely_on_lone_leaders(shape: &mut Shape) {
+    shape.has_lone_leaders = true;
+    shape.settings.retain(|(key, _)| !["log.flush.interval.messages", "log.flush.interval.ms"].contains(key));
+    shape.settings.extend([
+        ("offsets.topic.replication.factor", 1),
+        ("transaction.state.log.replication.factor", 1),
+        ("transaction.state.log.min.isr", 1),
+        ("share.coordinator.state.topic.replication.factor", 1),
+        ("share.coordinator.state.topic.min.isr", 1),
+    ]);
 }

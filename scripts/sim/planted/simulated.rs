@@ -128,6 +128,13 @@ pub const BUGS: &[Bug] = &[
         finder: Finder::Cluster("committed before its sync"),
     },
     Bug {
+        name: "lone-leader-commits-before-sync",
+        file: "src/decisions/replication/leader/lone.rs",
+        sound: "Some(LoneSync::Awaited) => self.protection.synced.min(self.end),",
+        broken: "Some(LoneSync::Awaited) => if PLANTED { self.end } else { self.protection.synced.min(self.end) },",
+        finder: Finder::Cluster("committed before its sync"),
+    },
+    Bug {
         name: "backlog-waits-for-min-bytes",
         file: "src/node/replicas/manager/fetch/fold.rs",
         sound: "result.urgent |= response.has_left_records;",

@@ -149,7 +149,8 @@ fn any_partition(client: &mut Client) -> (&'static str, i32) {
 
 async fn reassign(client: &mut Client) {
     let (topic, index) = any_partition(client);
-    let replication = if topic == TOPIC { client.all.shape.replication } else { Replication::DEFAULT };
+    let shape = &client.all.shape;
+    let replication = if topic == TOPIC || shape.has_lone_leaders { shape.replication } else { Replication::DEFAULT };
     let replicas = client.dice.some(replication.replicas, &client.all.shape.brokers);
     client.tell(format_args!("moves {topic}-{index} to {replicas:?}"));
     let replicas = Some(replicas.into_iter().map(BrokerId).collect());

@@ -226,7 +226,7 @@ impl Replicas {
                 let evidence = format!("offset {offset} of {} on node {}: {state:?}", partition.id, node.id);
                 journal.violate("a record leaves the disk before its copy is recorded", evidence);
             }
-            check_synced(node, partition, state, journal);
+            check_synced(node, partition, state, has_committed, journal);
             if state.isr_size > 0 {
                 let before = committed.leader();
                 committed.led_by(node.id, state.epoch, state.high_watermark, state.end, journal);
@@ -404,11 +404,16 @@ fn check_start(
     }
 }
 
-/// Checks that a leader which syncs every batch takes none for committed before its sync has ended.
-fn check_synced(node: &Node, partition: &Partition, state: State, journal: &Journal) {
+/// Checks that a leader which syncs every batch takes none for committed before its sync has ended. The only replica of
+/// an internal topic is such a leader too, because all its writes have acks=all. It is checked only when it
+/// `has_committed` more, because a start takes the recovery point from a checkpoint that may be old.
+fn check_synced(node: &Node, partition: &Partition, state: State, has_committed: bool, journal: &Journal) {
     let log = partition.log();
     let synced = log.recovery_point().0.max(state.local_start);
-    if state.isr_size > 0 && log.config().flush_messages == 1 && state.high_watermark > synced {
+    let config = log.config();
+    let is_lone_coordinator = partition.id.topic.is_internal() && !config.is_replicated && config.syncs_alone;
+    let syncs_each_batch = config.flush_messages == 1 || (is_lone_coordinator && has_committed);
+    if state.isr_size > 0 && syncs_each_batch && state.high_watermark > synced {
         let evidence = format!("{} on node {} is synced up to {synced}: {state:?}", partition.id, node.id);
         journal.violate("a record is committed before its sync", evidence);
     }
