@@ -59,7 +59,10 @@ impl Contender {
     /// # Errors
     /// The baseline is not named.
     pub fn layout(self, layout: Layout) -> Result<Layout> {
-        let layout = Layout { is_measured: true, ..layout };
+        let mut layout = Layout { is_measured: true, ..layout };
+        // Compare equal work: Kafka does not sync for a leader that is alone in its ISR. This value is Kafka's default,
+        // and spelling it out turns Ottla's syncs off. A workload's own value comes later in the file, and so wins.
+        layout.extra.insert(0, ("log.flush.interval.messages".to_owned(), i64::MAX.to_string()));
         Ok(match self {
             Self::Ottla | Self::Kafka => layout,
             Self::Metrics => layout.with("ottla.metrics.listener", "0"),

@@ -1,5 +1,5 @@
 //! Verifies which records survive a power cut under load. Uses two topics: one is flushed after every record, and the
-//! other has the default flush policy.
+//! other has Kafka's default flush policy.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,12 +17,12 @@ const PRODUCERS: usize = 3;
 
 /// A topic that is flushed after every record: each acknowledged record is on disk.
 pub const SYNCED: Workload = Workload { topic: "synced", partitions: PARTITIONS, max_batch: 20, make: raw };
-/// A topic with the default flush policy: it is flushed when a segment rolls, and during a controlled shutdown. A power
+/// A topic with Kafka's default flush policy: it is flushed when a segment rolls, and during a controlled shutdown. A power
 /// cut may lose acknowledged records, but only from the end of the log.
 pub const PLAIN: Workload = Workload { topic: "plain", partitions: PARTITIONS, max_batch: 20, make: raw };
 
 /// Small segments, because most bugs show only after segments have rolled.
-const CONFIGS: [(&str, &str); 1] = [("internal.segment.bytes", "49152")];
+const SMALL_SEGMENTS: (&str, &str) = ("internal.segment.bytes", "49152");
 
 /// Producers of both topics, and the offset below which each partition is known to be on disk.
 #[derive(Debug, Default)]
@@ -39,9 +39,14 @@ impl Records {
     /// # Errors
     /// The broker rejects the request.
     pub fn create(&mut self, connection: &mut Connection, workload: Workload) -> Result<()> {
-        let synced = [CONFIGS[0], ("flush.messages", "1")];
-        let configs = if workload.topic == SYNCED.topic { &synced[..] } else { &CONFIGS };
-        admin::create_with(connection, workload.topic, PARTITIONS, configs)?;
+        // Kafka's default is spelled out. Otherwise a single node of Ottla would sync, and leave no torn end to recover.
+        let flush_messages = if workload.topic == SYNCED.topic { "1" } else { "9223372036854775807" };
+        admin::create_with(
+            connection,
+            workload.topic,
+            PARTITIONS,
+            &[SMALL_SEGMENTS, ("flush.messages", flush_messages)],
+        )?;
         self.loads.retain(|load| load.topic() != workload.topic);
         self.on_disk.retain(|(topic, _), _| *topic != workload.topic);
         for n in 0..PRODUCERS {
