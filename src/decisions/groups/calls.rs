@@ -1,14 +1,16 @@
 //! The table of the coordinator's requests, each with the type of its reply.
 
-use model::ErrorCode;
+use std::collections::BTreeSet;
 
-use crate::GroupEvent;
+use model::{ErrorCode, TopicPartition};
+
 use crate::consumer::{ApiError, ConsumerGroupHeartbeatResult, DescribedConsumerGroup, NamedPartitions};
 use crate::observe::*;
 use crate::request::*;
 use crate::response::*;
 use crate::share::*;
 use crate::streams::{DescribedStreamsGroup, StreamsGroupDescribe, StreamsGroupHeartbeat, StreamsGroupHeartbeatResult};
+use crate::{GroupEvent, OverduePartitions};
 
 machine::calls! {
     /// A request to the coordinator.
@@ -71,4 +73,6 @@ machine::calls! {
     ObserveGroups(ObserveGroups) -> Vec<ObservedGroup>;
     /// The member to which a partition is assigned.
     FindOwner(FindOwner) -> Option<Client>;
+    /// The partitions in which an offset is kept beyond its retention.
+    OverduePartitions(OverduePartitions) -> BTreeSet<TopicPartition>;
 }

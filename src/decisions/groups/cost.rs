@@ -19,7 +19,7 @@ impl Groups {
             | Event::ShareStateChanged(_)
             | Event::TopicsDeleted(_)
             | Event::DeleteOrphanedOffsets
-            | Event::Expire => return true,
+            | Event::Expire(_) => return true,
         };
         match request {
             Request::JoinGroup(request) => {
@@ -45,7 +45,7 @@ impl Groups {
             // A description copies the whole topology.
             Request::StreamsGroupDescribe(_) => true,
             Request::ListGroups(_) => state.groups.size() > MANY,
-            Request::DeleteGroup(_) | Request::OffsetDelete(_) => true,
+            Request::DeleteGroup(_) | Request::OffsetDelete(_) | Request::OverduePartitions(_) => true,
             Request::EndTransaction(request) => state.offsets.has_many_pending(request.producer.id, MANY),
             Request::OffsetCommit(request) => has_many_partitions(&request.topics),
             Request::TxnOffsetCommit(request) => has_many_partitions(&request.topics),

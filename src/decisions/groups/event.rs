@@ -7,7 +7,7 @@ use model::{TopicId, TopicName};
 use crate::consumer::ResolvedRegexes;
 use crate::deleted_topics::DeletedTopics;
 use crate::streams::StreamsSettings;
-use crate::{Map, Request};
+use crate::{LogStarts, Map, Request};
 
 /// An input of the coordinator.
 #[derive(Clone, Debug)]
@@ -38,8 +38,9 @@ pub enum Event {
     /// write at the time of [`Event::TopicsDeleted`]. Sent once after the partition is loaded.
     DeleteOrphanedOffsets,
     /// Deletes expired offsets, offsets of deleted topics, and groups that are left empty. Sent every
-    /// `offsets.retention.check.interval.ms`.
-    Expire,
+    /// `offsets.retention.check.interval.ms`, with the log start offsets of the [`crate::OverduePartitions`], as far as
+    /// they are known.
+    Expire(LogStarts),
 }
 
 /// Identifies a request until its response is sent. The caller chooses the token.

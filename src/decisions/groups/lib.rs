@@ -50,7 +50,7 @@ mod tests;
 mod timers;
 pub mod watch;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use machine::{Call, EventContext, ExpiryClock, Machine, Outcome, Scope};
@@ -62,7 +62,7 @@ pub use event::*;
 pub use history::GroupEvent;
 use history::{Histories, NOT_REJOINED, NOT_SYNCED, SESSION_EXPIRED};
 pub use observe::{Client, CountGroups, FindOwner, GroupCount, ObserveGroups, ObservedGroup};
-pub use offsets::{CommittedOffset, Offsets};
+pub use offsets::{CommittedOffset, LogStarts, Offsets, OverduePartitions};
 pub use record::{BatchKind, Record, RecordError};
 pub use request::*;
 pub use response::*;
@@ -96,6 +96,8 @@ pub struct Groups {
     /// The wall-clock time at which this coordinator finished loading its partition.
     loaded_at: Timestamp,
     expiry_clock: ExpiryClock,
+    /// The groups that exist only because their offsets are kept beyond their retention.
+    kept_groups: BTreeSet<GroupId>,
     /// The timer that fired in the last event. If the log rejects that event's records, the timer is set again.
     fired_timer: Option<(GroupId, Timer)>,
 }
@@ -115,6 +117,7 @@ impl Groups {
             history: Histories::new(Timestamp(0)),
             loaded_at: Timestamp(0),
             expiry_clock: ExpiryClock::default(),
+            kept_groups: BTreeSet::new(),
             fired_timer: None,
         }
     }
@@ -145,6 +148,8 @@ pub enum Effect {
     RefreshRegexes(RegexRefresh),
     /// Ask the share coordinators to initialize or delete the state of a share group's partitions.
     ChangeShareState(share::StateChange),
+    /// Log that these idle groups have lost offsets, because the budget for kept offsets is used up.
+    ReportOverBudget(Vec<GroupId>),
 }
 
 /// The records and effects of the event that is being handled.
@@ -216,14 +221,15 @@ impl Machine for Groups {
                 share::forget_topics(state, topics.iter().map(|(_, id)| *id), &mut out);
             }
             Event::DeleteOrphanedOffsets => self.delete_orphans(state, &mut out),
-            Event::Expire => {
+            Event::Expire(log_starts) => {
                 self.delete_orphans(state, &mut out);
                 self.topic_checks.retain_modern_groups(state);
-                self.expire(state, self.expiry_clock.now(), &mut out);
+                self.expire(state, &log_starts, &mut out);
             }
         }
         let Decision { records, effects, events, deleted, .. } = out;
         consumer::invariants::assert_epochs_rise(state, &records);
+        self.update_kept_groups(&records);
         self.history.add(at.wall, events, deleted);
         Outcome { records, effects, atomic, scope }
     }
@@ -247,6 +253,7 @@ impl Machine for Groups {
             | Request::StreamsGroupDescribe(_)
             | Request::ObserveGroups(_)
             | Request::FindOwner(_)
+            | Request::OverduePartitions(_)
             | Request::GroupHistory(_) => true,
             _ => false,
         }
@@ -282,7 +289,7 @@ fn scope(event: &Event) -> Scope {
         Event::Request { request, .. } => request,
         Event::RegexesResolved(resolved) => return scope_of(&resolved.group),
         Event::ShareStateChanged(changed) => return scope_of(&changed.change.group),
-        Event::Expire | Event::TopicsDeleted(_) | Event::DeleteOrphanedOffsets => return Scope::Independent,
+        Event::Expire(_) | Event::TopicsDeleted(_) | Event::DeleteOrphanedOffsets => return Scope::Independent,
         Event::Loaded | Event::Tick | Event::ClusterView(_) => return Scope::All,
     };
     match request {
@@ -311,6 +318,7 @@ fn scope(event: &Event) -> Scope {
         | Request::CountGroups(_)
         | Request::ObserveGroups(_)
         | Request::FindOwner(_)
+        | Request::OverduePartitions(_)
         | Request::GroupHistory(_) => Scope::Independent,
     }
 }
@@ -382,10 +390,11 @@ impl Groups {
             Request::GroupHistory(request) => out.respond_with(to, request, |it, _| self.history.of(&it.0)),
             Request::CountGroups(request) => out.respond_with(to, request, |it, _| GroupCount {
                 exists: state.group(&it.0).is_some(),
-                groups: state.groups.size(),
+                groups: state.groups.size().saturating_sub(self.kept_groups.len()),
             }),
             Request::ObserveGroups(request) => out.respond_with(to, request, |it, _| self.observe(state, it.0)),
             Request::FindOwner(request) => out.respond_with(to, request, |it, _| self.find_owner(state, &it)),
+            Request::OverduePartitions(request) => out.respond_with(to, request, |_, _| self.overdue_partitions(state)),
         }
     }
 
@@ -432,5 +441,6 @@ impl Groups {
                 Group::Streams(group) => self.load_streams_group(now, id, group),
             }
         }
+        self.find_kept_groups(state);
     }
 }

@@ -16,7 +16,7 @@ pub struct CountGroups(pub String);
 pub struct GroupCount {
     /// True if the group exists.
     pub exists: bool,
-    /// The number of groups.
+    /// The number of groups, except those that exist only because their offsets are kept beyond their retention.
     pub groups: usize,
 }
 

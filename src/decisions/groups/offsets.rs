@@ -4,6 +4,7 @@ mod commit;
 mod delete;
 mod expire;
 mod fetch;
+mod keep;
 
 use std::sync::Arc;
 
@@ -13,9 +14,16 @@ use crate::records::{OffsetCommitKey, OffsetCommitValue};
 use crate::{GroupId, Map};
 pub(crate) use commit::CommitValidator;
 pub(crate) use expire::{delete_orphaned_offsets, delete_topic_offsets};
+pub use keep::{LogStarts, OverduePartitions};
 
 /// The tag of the empty tagged field that marks an offset record as copied by a mirror. Apache Kafka ignores the field.
 const COPY_TAG: u32 = own_tags::MIRROR.cast_unsigned();
+
+/// The tag of the empty tagged field that marks a commit of a group in lasting use. Compaction removes the earlier
+/// commits, so without the mark a new coordinator could not tell such a group from one that ran once.
+const LASTING_USE_TAG: u32 = own_tags::LASTING_USE.cast_unsigned();
+/// A group is in lasting use once its commits for a partition span this time.
+const LASTING_USE_MS: i64 = 60 * 60 * 1_000;
 
 /// A committed offset (`OffsetAndMetadata`).
 #[derive(Clone, Debug, PartialEq)]
@@ -35,6 +43,8 @@ pub struct CommittedOffset {
     /// True if a mirror has copied this offset from another cluster. A mirror may replace such an offset with a lower
     /// one, but it never moves any other offset backwards.
     pub is_copy: bool,
+    /// The earliest time at which the group is known to have committed for this partition.
+    used_since: Timestamp,
     /// The position of this commit among all replayed commits. Of two commits for a partition, the later one wins.
     sequence: u64,
 }
@@ -86,7 +96,7 @@ impl Offsets {
     pub(crate) fn replay(&mut self, key: &OffsetCommitKey, value: Option<&OffsetCommitValue>) {
         match value {
             Some(value) => {
-                let committed = self.read(value);
+                let committed = self.read(key, value);
                 put(&mut self.committed, &key.group, &key.topic, key.partition, committed);
             }
             None => {
@@ -100,7 +110,7 @@ impl Offsets {
     }
 
     pub(crate) fn replay_pending(&mut self, producer: ProducerId, key: &OffsetCommitKey, value: &OffsetCommitValue) {
-        let pending = self.read(value);
+        let pending = self.read(key, value);
         if !self.pending.contains_key(&producer) {
             self.pending.insert_mut(producer, Map::default());
         }
@@ -135,8 +145,20 @@ impl Offsets {
         }
     }
 
-    fn read(&mut self, value: &OffsetCommitValue) -> CommittedOffset {
+    /// Returns true if a commit at `now` shows that the group is in lasting use.
+    fn is_in_lasting_use(&self, key: &OffsetCommitKey, now: Timestamp) -> bool {
+        let previous = self.get(&key.group, &key.topic, key.partition);
+        previous.is_some_and(|previous| now.ms_since(previous.used_since) >= LASTING_USE_MS)
+    }
+
+    fn read(&mut self, key: &OffsetCommitKey, value: &OffsetCommitValue) -> CommittedOffset {
         self.sequence += 1;
+        let mut used_since = value.commit_timestamp;
+        if value.unknown_tags.contains_key(&LASTING_USE_TAG) {
+            used_since = used_since.plus_ms(-LASTING_USE_MS);
+        } else if let Some(previous) = self.get(&key.group, &key.topic, key.partition) {
+            used_since = used_since.min(previous.used_since);
+        }
         CommittedOffset {
             offset: value.offset,
             leader_epoch: value.leader_epoch,
@@ -146,6 +168,7 @@ impl Offsets {
             expires_at: (value.expire_timestamp.0 != -1).then_some(value.expire_timestamp),
             topic_id: value.topic_id,
             is_copy: value.unknown_tags.contains_key(&COPY_TAG),
+            used_since,
             sequence: self.sequence,
         }
     }

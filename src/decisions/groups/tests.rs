@@ -5,6 +5,7 @@ mod expire;
 mod golden;
 mod history;
 mod join;
+mod keep;
 pub(crate) mod kit;
 mod leave;
 mod manage;

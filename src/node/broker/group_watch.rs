@@ -2,7 +2,8 @@
 //! warnings appear in `ottla cluster health`, the console and the metrics.
 //!
 //! [`groups::watch`] makes the decisions. This module periodically gives it the state of the group coordinators, and
-//! asks the partition leaders which records follow each committed offset. `leader.rs` answers those queries.
+//! asks the partition leaders which records follow each committed offset. `leader.rs` answers those queries. The
+//! expiry of offsets uses the same queries to learn where logs start.
 
 mod leader;
 
@@ -14,12 +15,12 @@ use arc_swap::ArcSwap;
 use client::{Address, Pool};
 use coordinator_runtime::coordinator_result;
 use groups::watch::{Finding, Kind, Question, Round, Watch};
-use groups::{FindOwner, ObserveGroups, ObservedGroup};
+use groups::{FindOwner, LogStarts, ObserveGroups, ObservedGroup, OverduePartitions};
 use host::task::{JoinSet, Worker};
 use kafka_protocol::messages::DescribeClusterRequest;
 use mirroring::{Definition, Tag};
 use model::acl::{AclOperation, ResourceType};
-use model::{NodeId, Timestamp, TopicName};
+use model::{NodeId, Offset, Timestamp, TopicName};
 use replicas::ReplicaManager;
 use requests::Authorization;
 use sorting::Collect as _;
@@ -74,6 +75,19 @@ impl GroupWatch {
             visible.omitted = 0;
         }
         visible
+    }
+
+    /// Returns the log start offsets that decide whether the offsets of idle groups expire. Leaves out the partitions
+    /// whose leaders give no answer.
+    pub async fn log_starts(&self) -> LogStarts {
+        let mut questions = BTreeSet::new();
+        for pending in self.groups.send_to_all(&OverduePartitions) {
+            if let Ok(Ok(partitions)) = host::task::timeout(TIMEOUT, coordinator_result(pending)).await {
+                questions.extend(partitions.into_iter().map(|at| Question { at, offset: Offset(-1), searches: false }));
+            }
+        }
+        let answers = self.ask(questions).await;
+        Arc::new(answers.into_iter().map(|(question, answer)| (question.at, answer.start)).collect_map())
     }
 
     /// Starts the task.

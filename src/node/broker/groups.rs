@@ -13,7 +13,7 @@ use config::NodeConfig;
 use controller_server::Controllers;
 use coordinator_runtime::{Coordinators, Pending, Runtime, RuntimeConfig, coordinator_result};
 use groups::consumer::assignor::Assignor;
-use groups::{ClusterView, ConsumerSettings, Event, Groups, MigrationPolicy, Request, Response, Settings};
+use groups::{ClusterView, ConsumerSettings, Event, Groups, LogStarts, MigrationPolicy, Request, Response, Settings};
 use machine::Call;
 use metadata::{Delta, Image};
 use model::acl::AclOperation;
@@ -122,9 +122,9 @@ impl GroupCoordinators {
     }
 
     /// Expires committed offsets and deletes empty groups.
-    pub fn expire(&self) {
+    pub fn expire(&self, log_starts: &LogStarts) {
         for coordinator in self.shards.all() {
-            coordinator.notify(Event::Expire);
+            coordinator.notify(Event::Expire(log_starts.clone()));
         }
     }
 
@@ -207,6 +207,7 @@ fn settings(config: &NodeConfig) -> Settings {
         max_size: groups.classic_max_size,
         offset_metadata_max_bytes: groups.offset_metadata_max_bytes,
         offsets_retention_ms: i64::from(groups.offsets_retention_minutes) * 60_000,
+        keeps_overdue_offsets: !config.settings().contains_key("offsets.retention.minutes"),
         max_batch_bytes: usize::try_from(config.server.message_max_bytes).unwrap_or(usize::MAX),
         share: groups::share::ShareSettings {
             session_timeout_ms: config.share_groups.share_session_timeout_ms,

@@ -23,6 +23,7 @@ own_tags! {
     BUSIEST_CLIENTS = 0x4f43, "DescribeCluster: the clients that create the most.";
     TRAFFIC_QUERY = 0x4f44, "DescribeCluster request: the bytes that clients write and read.";
     TRAFFIC_REPORT = 0x4f45, "DescribeCluster response: the answer to that.";
+    LASTING_USE = 0x4f5a, "An offset's record in `__consumer_offsets`: the group has been committing for a long time.";
     APPLIED_OFFSET = 0x4f74, "Envelope response: the last metadata offset that the controller has applied.";
     GROUP_HISTORY = 0x4f75, "The APIs that describe groups: why a group has rebalanced.";
     TOPIC_PRODUCERS = 0x4f76, "DescribeProducers: the clients that write to a topic.";

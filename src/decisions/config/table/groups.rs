@@ -30,7 +30,8 @@ keys! {
     "offset.metadata.max.bytes" Int "4096" any(), High ReadOnly,
         "Maximum size of the metadata of a committed offset.";
     "offsets.retention.minutes" Int "10080" at_least(1), High ReadOnly,
-        "Retention of committed offsets after the group has become empty, or has unsubscribed from the topic.";
+        "Retention of committed offsets after the group has become empty, or has unsubscribed from the topic. \
+         Unless this is set, an offset stays for up to a year while the log has its records.";
     "offsets.retention.check.interval.ms" Long "600000" at_least(1), High ReadOnly,
         "Interval between checks for expired offsets.";
     "group.min.session.timeout.ms" Int "6000" any(), Medium ReadOnly,

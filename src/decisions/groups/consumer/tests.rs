@@ -60,6 +60,7 @@ impl Kit {
             match effect {
                 Effect::RefreshRegexes(regex_refresh) => responses.extend(self.event(regex_refresh.run())),
                 Effect::ChangeShareState(change) => panic!("a consumer group has no share state: {change:?}"),
+                Effect::ReportOverBudget(groups) => panic!("no offsets should be kept: {groups:?}"),
                 Effect::Response { to, body } => responses.push((to, body)),
             }
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use model::{ErrorCode, Timestamp};
 use wire::schema::Tags;
 
-use super::COPY_TAG;
+use super::{COPY_TAG, LASTING_USE_TAG};
 use crate::classic::{ClassicGroup, GroupState};
 use crate::consumer;
 use crate::modern::Committer;
@@ -53,7 +53,7 @@ impl Groups {
         self.on_member_commit(now, &request.group, &request.member, out);
         let expires_at = request.retention_ms.map(|retention| Timestamp(out.wall.0.saturating_add(retention)));
         let timestamps = (out.wall, expires_at);
-        self.write_offsets(&request.group, request.topics, timestamps, out, |key, mut value| {
+        self.write_offsets(state, &request.group, request.topics, timestamps, out, |key, mut value| {
             if request.is_copy {
                 value.unknown_tags.insert(COPY_TAG, Default::default());
             }
@@ -85,7 +85,7 @@ impl Groups {
         self.check_partitions(&validator, &request.topics).map_err(map_stale)?;
         let producer = request.producer;
         let timestamps = (out.wall, None);
-        self.write_offsets(&request.group, request.topics, timestamps, out, |key, value| {
+        self.write_offsets(state, &request.group, request.topics, timestamps, out, |key, value| {
             Record::TxnOffsetCommit(producer, key, value)
         })
     }
@@ -138,6 +138,7 @@ impl Groups {
 
     fn write_offsets(
         &self,
+        state: &State,
         group: &str,
         topics: Vec<CommitTopic>,
         (committed_at, expires_at): (Timestamp, Option<Timestamp>),
@@ -170,7 +171,7 @@ impl Groups {
                     partition: index,
                     unknown_tags: Tags::new(),
                 };
-                let value = OffsetCommitValue {
+                let mut value = OffsetCommitValue {
                     offset,
                     leader_epoch,
                     metadata: metadata.unwrap_or_default(),
@@ -179,6 +180,11 @@ impl Groups {
                     topic_id: topic.id,
                     unknown_tags: Tags::new(),
                 };
+                // An offset with its own expiry time is never kept for longer, and its record has no tagged fields.
+                let may_be_kept = self.settings.keeps_overdue_offsets && expires_at.is_none();
+                if may_be_kept && state.offsets.is_in_lasting_use(&key, committed_at) {
+                    value.unknown_tags.insert(LASTING_USE_TAG, Default::default());
+                }
                 out.records.push(record(key, value));
             }
         }

@@ -1,15 +1,16 @@
 //! Expiration of committed offsets after `offsets.retention.minutes`, and deletion of groups that are left empty
-//! (KIP-211).
+//! (KIP-211). `keep.rs` decides which offsets stay for longer.
 
 use std::collections::BTreeSet;
 
-use model::{Timestamp, TopicId, TopicName};
+use model::{Timestamp, TopicId, TopicName, TopicPartition};
 use sorting::Collect as _;
 
 use super::CommittedOffset;
 use super::delete::tombstone;
+use super::keep::{self, LogStarts};
 use crate::classic::GroupState;
-use crate::{ClusterView, Decision, Group, GroupId, Groups, State};
+use crate::{ClusterView, Decision, Effect, Group, GroupId, Groups, State};
 
 /// The start of an offset's retention period (`OffsetExpirationCondition`).
 #[derive(Clone, Copy)]
@@ -20,52 +21,118 @@ enum ExpirationBase {
     Empty(Timestamp),
 }
 
+/// A group with offsets whose retention has passed, or with nothing at all.
+pub(super) struct OverdueGroup<'a> {
+    pub id: &'a GroupId,
+    pub group: &'a Group,
+    pub offsets: Vec<OverdueOffset<'a>>,
+    /// True if the group has no members and no other offsets, so that it is deleted along with these.
+    pub has_nothing_else: bool,
+}
+
+/// An offset whose retention has passed.
+pub(super) struct OverdueOffset<'a> {
+    pub at: TopicPartition,
+    pub committed: &'a CommittedOffset,
+    /// The start of the retention period.
+    pub idle_since: Timestamp,
+}
+
 impl Groups {
     /// Deletes expired offsets, and groups with neither members nor offsets
     /// (`GroupCoordinatorShard.cleanupGroupMetadata`).
-    pub(crate) fn expire(&mut self, state: &State, now: Timestamp, out: &mut Decision) {
+    pub(crate) fn expire(&mut self, state: &State, log_starts: &LogStarts, out: &mut Decision) {
+        let now = self.expiry_clock.now();
+        let mut kept = Vec::new();
+        for mut group in self.overdue_groups(state) {
+            for offset in std::mem::take(&mut group.offsets) {
+                if self.keeps(&offset, now, log_starts) {
+                    group.offsets.push(offset);
+                } else {
+                    out.records.push(tombstone(group.id, &offset.at.topic, offset.at.partition));
+                }
+            }
+            if group.offsets.is_empty() {
+                self.delete_overdue(&group, out);
+            } else {
+                kept.push(group);
+            }
+        }
+        let over_budget = keep::take_over_budget(&mut kept);
+        for group in &over_budget {
+            self.delete_overdue(group, out);
+        }
+        if !over_budget.is_empty() {
+            out.effects.push(Effect::ReportOverBudget(over_budget.iter().map(|group| group.id.clone()).collect()));
+        }
+        self.set_kept_groups(&kept);
+    }
+
+    /// Deletes the overdue offsets of a group, and the group itself if it has nothing else.
+    fn delete_overdue(&mut self, overdue: &OverdueGroup<'_>, out: &mut Decision) {
+        for offset in &overdue.offsets {
+            out.records.push(tombstone(overdue.id, &offset.at.topic, offset.at.partition));
+        }
+        if overdue.has_nothing_else {
+            self.delete_group(overdue.id, overdue.group, out);
+        }
+    }
+
+    /// Returns the groups and the offsets that Kafka would delete now.
+    pub(super) fn overdue_groups<'a>(&self, state: &'a State) -> Vec<OverdueGroup<'a>> {
+        let mut groups = Vec::new();
         for (id, group) in &state.groups {
             // A share group never expires, because its progress is stored by the share coordinators, not in committed
             // offsets.
-            let may_expire = !matches!(group, Group::Share(_));
-            if may_expire && self.expire_offsets(state, now, id, group, out) && self.is_empty(id, group) {
-                self.delete_group(id, group, out);
-            }
-        }
-    }
-
-    /// Deletes the expired offsets of a group. Returns true if the group has no committed or pending offsets left.
-    fn expire_offsets(&self, state: &State, now: Timestamp, id: &GroupId, group: &Group, out: &mut Decision) -> bool {
-        let Some(topics) = state.offsets.of_group(id) else { return !state.offsets.has_open(id) };
-        let Some(base) = self.expiration_base(id, group) else { return false };
-        let mut all_expired = true;
-        for (topic, partitions) in topics {
-            if self.is_subscribed(id, group, topic) {
-                all_expired = false;
+            if matches!(group, Group::Share(_)) {
                 continue;
             }
+            let overdue = self.overdue_group(state, id, group);
+            if overdue.has_nothing_else || !overdue.offsets.is_empty() {
+                groups.push(overdue);
+            }
+        }
+        groups
+    }
+
+    fn overdue_group<'a>(&self, state: &'a State, id: &'a GroupId, group: &'a Group) -> OverdueGroup<'a> {
+        let has_nothing_else = self.is_empty(id, group) && !state.offsets.has_open(id);
+        let mut overdue = OverdueGroup { id, group, offsets: Vec::new(), has_nothing_else };
+        let base = self.expiration_base(id, group);
+        for (topic, partitions) in state.offsets.of_group(id).into_iter().flatten() {
+            let Some(base) = base.filter(|_| !self.is_subscribed(id, group, topic)) else {
+                overdue.has_nothing_else = false;
+                continue;
+            };
             for (partition, committed) in partitions {
-                if self.is_expired(committed, base, now) && !state.offsets.is_unstable(id, topic, *partition) {
-                    out.records.push(tombstone(id, topic, *partition));
+                let idle_since = self.idle_since(committed, base);
+                if self.is_overdue(committed, idle_since) && !state.offsets.is_unstable(id, topic, *partition) {
+                    let at = TopicPartition { topic: topic.clone(), partition: *partition };
+                    overdue.offsets.push(OverdueOffset { at, committed, idle_since });
                 } else {
-                    all_expired = false;
+                    overdue.has_nothing_else = false;
                 }
             }
         }
-        all_expired && !state.offsets.has_open(id)
+        overdue
     }
 
-    /// Returns true if the offset's retention has passed (`OffsetExpirationConditionImpl`).
-    fn is_expired(&self, committed: &CommittedOffset, base: ExpirationBase, now: Timestamp) -> bool {
-        match (committed.expires_at, base) {
-            (Some(at), _) => now >= at,
-            (None, ExpirationBase::Commit) => self.retention_has_passed(committed.committed_at, now),
-            (None, ExpirationBase::Empty(at)) => self.retention_has_passed(at, now),
+    fn idle_since(&self, committed: &CommittedOffset, base: ExpirationBase) -> Timestamp {
+        match base {
+            ExpirationBase::Commit => committed.committed_at,
+            // A kept group may have been empty for months. An offset that an operator has just set is not that old.
+            ExpirationBase::Empty(at) if self.settings.keeps_overdue_offsets => at.max(committed.committed_at),
+            ExpirationBase::Empty(at) => at,
         }
     }
 
-    fn retention_has_passed(&self, since: Timestamp, now: Timestamp) -> bool {
-        now.0.saturating_sub(since.0) >= self.settings.offsets_retention_ms
+    /// Returns true if the offset's retention has passed (`OffsetExpirationConditionImpl`).
+    fn is_overdue(&self, committed: &CommittedOffset, idle_since: Timestamp) -> bool {
+        let now = self.expiry_clock.now();
+        match committed.expires_at {
+            Some(at) => now >= at,
+            None => now.0.saturating_sub(idle_since.0) >= self.settings.offsets_retention_ms,
+        }
     }
 
     /// Returns when the retention period of the group's offsets starts. The offsets of a topic that a member subscribes

@@ -201,7 +201,7 @@ fn a_deleted_topic_is_forgotten_and_an_empty_group_does_not_expire() {
     assert_eq!(kit.group().unwrap().partitions.topics().count(), 1);
     kit.set_topic("a", 9, 3); // Another topic of the same name, and the coordinator has missed the deletion.
     kit.now = Timestamp(i64::MAX / 2);
-    kit.event(Event::Expire);
+    kit.event(Event::Expire(Default::default()));
     assert_eq!(kit.group().unwrap().partitions.topics().count(), 0);
 }
 

@@ -9,7 +9,7 @@ use crate::*;
 const DAY: i64 = 24 * 60 * 60 * 1000;
 
 fn expire(script: &mut Script) {
-    script.event("expire", Event::Expire);
+    script.event("expire", Event::Expire(Default::default()));
 }
 
 fn at(script: &mut Script, ms: i64) {
@@ -166,7 +166,7 @@ fn a_new_coordinator_deletes_offsets_of_deleted_topics() {
     let mut new_coordinator = take_over(&script, Settings::default());
     new_coordinator.event("cluster view", Event::ClusterView(view.into()));
     new_coordinator.event("delete orphaned offsets", Event::DeleteOrphanedOffsets);
-    new_coordinator.event("expire", Event::Expire);
+    new_coordinator.event("expire", Event::Expire(Default::default()));
     expect![[r#"
         > cluster view
         > delete orphaned offsets

@@ -165,7 +165,7 @@ struct World {
 fn responses(effects: Vec<Effect>) -> impl Iterator<Item = (Token, Response)> {
     effects.into_iter().filter_map(|effect| match effect {
         Effect::Response { to, body } => Some((to, body)),
-        Effect::RefreshRegexes(_) | Effect::ChangeShareState(_) => None,
+        Effect::RefreshRegexes(_) | Effect::ChangeShareState(_) | Effect::ReportOverBudget(_) => None,
     })
 }
 
@@ -205,7 +205,7 @@ impl World {
     fn event(&mut self, event: Event) {
         // Expiration deletes only groups without members. Membership requests therefore need not wait until those
         // groups' tombstones are committed.
-        let concerns_members = !matches!(event, Event::Expire);
+        let concerns_members = !matches!(event, Event::Expire(_));
         let clocks = Clocks { steady: Timestamp(self.now), wall: Timestamp(self.now + self.wall) };
         let Output { append, effects } = self.shard.on_event(clocks, event);
         if let Some(append) = append.as_ref().filter(|_| self.rejects > 0) {
@@ -458,7 +458,7 @@ impl World {
                 }
             }
             Action::Pass(ms) => self.pass(ms),
-            Action::Expire => self.event(Event::Expire),
+            Action::Expire => self.event(Event::Expire(Default::default())),
             Action::TopicDeleted(topic) => {
                 self.event(Event::TopicsDeleted(vec![(TOPICS[topic].into(), super::kit::uuid(1))]))
             }

@@ -184,9 +184,9 @@ fn a_group_does_not_expire_while_it_has_pending_transactional_offsets() {
     pending(&mut script, 1, "t", 5);
     pass(&mut script, 8 * 24 * 60 * 60 * 1000);
     script.text();
-    script.event("expire", Event::Expire);
+    script.event("expire", Event::Expire(Default::default()));
     script.event("t is deleted", Event::TopicsDeleted(vec![("t".into(), uuid(1))]));
-    script.event("expire", Event::Expire);
+    script.event("expire", Event::Expire(Default::default()));
     assert!(script.shard.latest().groups.is_empty());
     expect![[r#"
         > expire

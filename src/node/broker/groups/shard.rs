@@ -6,7 +6,7 @@ use bytes::BytesMut;
 use controller_server::Controllers;
 use coordinator_runtime::{CoordinatorShard, EncodedRecord, ShardEffect, leader_epoch_for};
 use groups::share::{PartitionErrors, StateChange, StateOperation};
-use groups::{BatchKind, Effect, Event, Groups, Record, RegexRefresh, Request, Response, State, Token};
+use groups::{BatchKind, Effect, Event, GroupId, Groups, Record, RegexRefresh, Request, Response, State, Token};
 use metadata::Image;
 use model::batch::{Batch, BatchSettings, EndTransactionMarker, Record as Stored};
 use model::{LeaderEpoch, ProducerIdAndEpoch, Sequence, Timestamp, TransactionCheck};
@@ -19,6 +19,7 @@ use crate::share::Persister;
 pub enum Command {
     RefreshRegexes(RegexRefresh),
     ChangeShareState(StateChange),
+    ReportOverBudget(Vec<GroupId>),
 }
 
 /// What is needed to run a [`Command`].
@@ -104,6 +105,7 @@ impl CoordinatorShard for GroupShard {
             Effect::Response { to, body } => ShardEffect::Reply(to.0, body),
             Effect::RefreshRegexes(refresh) => ShardEffect::Command(Command::RefreshRegexes(refresh)),
             Effect::ChangeShareState(change) => ShardEffect::Command(Command::ChangeShareState(change)),
+            Effect::ReportOverBudget(groups) => ShardEffect::Command(Command::ReportOverBudget(groups)),
         }
     }
 
@@ -115,6 +117,15 @@ impl CoordinatorShard for GroupShard {
         match command {
             Command::RefreshRegexes(refresh) => services.refresh_regexes(refresh).await,
             Command::ChangeShareState(change) => services.change_share_state(change, epoch).await,
+            Command::ReportOverBudget(groups) => {
+                let first = Vec::from_iter(groups.iter().take(10).map(|group| model::cut(group, 200)));
+                tracing::info!(
+                    groups = groups.len(),
+                    ?first,
+                    "deleted offsets of idle groups, because too many are kept"
+                );
+                None
+            }
         }
     }
 

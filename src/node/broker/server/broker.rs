@@ -144,6 +144,7 @@ impl RunningBroker {
         let housekeeping = Housekeeping {
             replicas: replicas.clone(),
             groups: node.groups.clone(),
+            group_watch: node.group_watch.clone(),
             transactions: node.transactions.clone(),
             share: node.share.clone(),
             quotas: node.quotas.clone(),

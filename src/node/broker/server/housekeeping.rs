@@ -14,6 +14,7 @@ use tracing::{error, warn};
 
 use super::listeners;
 use crate::client_quotas::QuotaManagers;
+use crate::group_watch::GroupWatch;
 use crate::groups::GroupCoordinators;
 use crate::internal_topics;
 use crate::lifecycle::BrokerLifecycle;
@@ -27,6 +28,7 @@ const TICK: Duration = Duration::from_millis(500);
 pub struct Housekeeping {
     pub replicas: Arc<ReplicaManager>,
     pub groups: Arc<GroupCoordinators>,
+    pub group_watch: Arc<GroupWatch>,
     pub transactions: Arc<TransactionCoordinators>,
     pub share: Arc<Share>,
     pub quotas: Arc<QuotaManagers>,
@@ -41,7 +43,7 @@ impl Housekeeping {
         let part_bytes = self.replicas.metadata.config().logs.write_back_bytes.unsigned_abs();
         let mut watches: Vec<_> = logs.dirs().cloned().map(Handovers::new).collect();
         let task = Worker::essential(tasks, "housekeeping", |stop| async move {
-            // These two jobs wait for other nodes, so each has its own loop and cannot delay the other tasks.
+            // These jobs wait for other nodes, so each has its own loop and cannot delay the other tasks.
             let watching = async {
                 let mut contacts = ContactWatch::default();
                 loop {
@@ -64,6 +66,7 @@ impl Housekeeping {
                 () = self.tick(stop) => {}
                 () = watching => {}
                 () = assigning => {}
+                () = self.expire_offsets() => {}
                 () = self.share.coordinators.maintain() => {}
             }
         });
@@ -78,6 +81,20 @@ impl Housekeeping {
         logs.dirs().flat_map(of_dir).chain([task]).collect()
     }
 
+    async fn expire_offsets(&self) {
+        let interval_ms = self.replicas.metadata.config().groups.offsets_retention_check_interval_ms;
+        let interval = Duration::from_millis(interval_ms.unsigned_abs()).max(TICK);
+        loop {
+            host::task::sleep(interval).await;
+            let log_starts = self.group_watch.log_starts().await;
+            let groups = self.groups.clone();
+            if let Err(error) = host::task::blocking(move || groups.expire(&log_starts)).await {
+                warn!(%error, "failed to expire committed offsets");
+                Trouble::Cleanup.recurs("expired offsets", error, interval);
+            }
+        }
+    }
+
     async fn tick(&self, stop: StopSignal) {
         let ReplicaManager { metadata, logs, .. } = &*self.replicas;
         // Start with `None`, so that the first tick updates the connection limits: the initial limits lack the
@@ -86,7 +103,7 @@ impl Housekeeping {
         let mut warnings = internal_topics::Warnings::default();
         let mut moves = replicas::MoveProgress::default();
         let mut offline = logs.offline_dirs();
-        let (mut last_offset_expiry, mut last_id_expiry) = (host::clock::monotonic(), host::clock::monotonic());
+        let mut last_id_expiry = host::clock::monotonic();
         loop {
             if !stop.sleep_about(TICK).await {
                 return;
@@ -96,19 +113,6 @@ impl Housekeeping {
                 self.limits.store(Arc::new(listeners::limits(&config, &metadata.published().image).await));
             }
             applied = Some((config.clone(), quotas));
-            let interval_ms = config.groups.offsets_retention_check_interval_ms;
-            if last_offset_expiry.elapsed_ms() >= interval_ms.unsigned_abs() {
-                last_offset_expiry = host::clock::monotonic();
-                let groups = self.groups.clone();
-                if let Err(error) = host::task::blocking(move || groups.expire()).await {
-                    warn!(%error, "failed to expire committed offsets");
-                    Trouble::Cleanup.recurs(
-                        "expired offsets",
-                        error,
-                        Duration::from_millis(interval_ms.unsigned_abs()),
-                    );
-                }
-            }
             let interval_ms = config.transactions.remove_expired_interval_ms.unsigned_abs();
             if last_id_expiry.elapsed_ms() >= u64::from(interval_ms) {
                 last_id_expiry = host::clock::monotonic();

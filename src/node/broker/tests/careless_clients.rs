@@ -14,14 +14,14 @@ use wire::own_fields::{self, GroupWarnings, NodeTroubles};
 use crate::lab::{Lab, SECOND, batch, offset_commit, produce};
 
 /// Returns the coordinator of all groups, once it has loaded.
-fn coordinator(lab: &Lab) -> i32 {
+pub fn coordinator(lab: &Lab) -> i32 {
     let find = || lab.call(1, 3, &FindCoordinatorRequest::default().with_key(string("g"))).node_id.0;
     lab.within(10 * SECOND, "there is a coordinator", || find() > 0);
     lab.world.run_for(SECOND);
     find()
 }
 
-fn commit(lab: &Lab, id: i32, group: &str, offset: i64) -> i16 {
+pub fn commit(lab: &Lab, id: i32, group: &str, offset: i64) -> i16 {
     let mut request = offset_commit().with_group_id(string(group).into());
     request.topics[0].partitions[0].committed_offset = offset;
     lab.call(id, 8, &request).topics[0].partitions[0].error_code

@@ -31,6 +31,7 @@ mod outages;
 mod own_fields;
 mod planned_changes;
 mod replaced;
+mod resting_groups;
 mod schemas;
 mod secure_cluster;
 mod shared_syncs;

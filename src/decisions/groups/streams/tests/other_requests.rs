@@ -51,11 +51,11 @@ fn offsets_and_the_group_are_deleted_only_once_it_is_empty() {
     assert_eq!(delete_offset(&mut kit), ErrorCode::GroupSubscribedToTopic);
     assert_eq!(kit.call(DeleteGroup("g".into())), Some(ErrorCode::NonEmptyGroup));
     kit.now += Settings::default().offsets_retention_ms;
-    kit.event(Event::Expire);
+    kit.event(Event::Expire(Default::default()));
     assert_eq!(offsets(&mut kit), [Offset(7)]);
     kit.send(beat("x", -1));
     assert_eq!(delete_offset(&mut kit), ErrorCode::None);
-    kit.event(Event::Expire);
+    kit.event(Event::Expire(Default::default()));
     assert_eq!((listed(&mut kit, &[]), offsets(&mut kit)), (String::new(), vec![]));
 
     // Nothing of the old topology is left.
