@@ -21,7 +21,8 @@ use sorting::Collect as _;
 use crate::args::Container;
 use crate::{Failure, serve};
 pub use apply::Apply;
-use mounts::{Inputs, Mounts};
+use mounts::Inputs;
+pub use mounts::Mounts;
 pub use user::leave_root;
 use variables::Variables;
 

@@ -137,7 +137,9 @@ pub fn read_settings(file: Option<&Path>, overrides: &[String]) -> Result<Settin
                 .with_context(|| format!("{} cannot be read", file.display()))
                 .map_err(Failure::InvalidUsage)?;
             let text = tools::server_properties(file, &bytes).map_err(|error| Failure::InvalidUsage(error.into()))?;
-            NodeConfig::settings_of(&text, &[])?
+            let mut settings = NodeConfig::settings_of(&text, &[])?;
+            container::Mounts(Path::new("/")).replace_stock_log_dir(file, &mut settings);
+            settings
         }
     };
     for text in overrides {

@@ -38,7 +38,11 @@ const LOG4J_FILES: [&str; 4] = ["log4j.properties", "log4j2.yaml", "log4j.proper
 const JAR_FOLDERS: [&str; 2] = ["/opt/kafka/libs", "/usr/share/java/kafka"];
 
 /// The default log directories of `apache/kafka` and `cp-kafka`. The first exists only if a volume is mounted there.
-const LOG_DIRS: [&str; 2] = ["/tmp/kafka-logs", "/var/lib/kafka/data"];
+const LOG_DIRS: [&str; 2] = ["/tmp/kafka-logs", VOLUME];
+/// The volume that the image declares for its data.
+const VOLUME: &str = "/var/lib/kafka/data";
+/// The log directory that the image's own `server.properties` names, as that of `apache/kafka` does.
+const STOCK_LOG_DIR: &str = "/tmp/kraft-combined-logs";
 
 /// What the files and variables of a container amount to.
 #[derive(Debug)]
@@ -98,7 +102,8 @@ impl Mounts<'_> {
             Some(file) => Inputs { warnings: Vec::new(), ..self.read_whole(file, variables, log_dir)? },
             None => {
                 let base = if self.has(&args.mounted) { self.text(&args.mounted)? } else { String::new() };
-                let settings = container_settings(variables.clone(), &base, log_dir)?;
+                let mut settings = container_settings(variables.clone(), &base, log_dir)?;
+                variables::add_log_dir(&mut settings, self.single_node_dir());
                 Inputs { settings, cluster_id: container_cluster_id(variables.clone()), warnings: Vec::new() }
             }
         };
@@ -120,16 +125,42 @@ impl Mounts<'_> {
     /// # Errors
     /// One of those directories is formatted, and none of `log_dirs` is.
     pub fn check_no_data_is_left(&self, log_dirs: &[String]) -> Result<()> {
-        let is_formatted = |dir: &str| self.has(Path::new(dir).join("meta.properties"));
         let is_bitnami = self.has(BITNAMI) || self.has(INSTALLED) || log_dirs.iter().any(|dir| dir == bitnami::DATA);
         let mut volumes = LOG_DIRS.into_iter().filter(|_| is_bitnami).chain([bitnami::DATA]);
-        let Some(volume) = volumes.find(|dir| is_formatted(dir)) else { return Ok(()) };
+        let Some(volume) = volumes.find(|dir| self.is_formatted(dir)) else { return Ok(()) };
         ensure!(
-            log_dirs.iter().any(|dir| is_formatted(dir)),
+            log_dirs.iter().any(|dir| self.is_formatted(dir)),
             "{volume} holds a node's data, but log.dirs is {}, which has none: change log.dirs, or move the data",
             log_dirs.join(",")
         );
         Ok(())
+    }
+
+    fn is_formatted(&self, dir: &str) -> bool {
+        self.has(Path::new(dir).join("meta.properties"))
+    }
+
+    /// Returns the log directory of a node that runs on the image's own settings. That is the volume, because `/tmp` is
+    /// lost with the container. But if [`STOCK_LOG_DIR`] exists, it is a mount or has data, so the node uses it.
+    fn single_node_dir(&self) -> &'static str {
+        let only_volume_has_data = self.is_formatted(VOLUME) && !self.is_formatted(STOCK_LOG_DIR);
+        if host::fs::exists(self.path(STOCK_LOG_DIR)) && !only_volume_has_data { STOCK_LOG_DIR } else { VOLUME }
+    }
+
+    /// Replaces the log directory in `settings` if `file` came with the image, and nobody has chosen its `log.dirs`.
+    ///
+    /// The file cannot simply name the volume. Scripts for Kafka's image replace the text of [`STOCK_LOG_DIR`] in it by
+    /// a mount of their own, and that edit would silently do nothing.
+    pub fn replace_stock_log_dir(&self, file: &Path, settings: &mut Settings) {
+        let (Ok(root), Ok(file)) = (self.0.canonicalize(), self.path(file).canonicalize()) else { return };
+        let Ok(below_root) = file.strip_prefix(root) else { return };
+        let Some((text, stock)) = self.with_stock(&Path::new("/").join(below_root)) else { return };
+        let is_images_file = text.lines().next() == stock.lines().next();
+        let has_stock_dir = settings.get("log.dirs").is_some_and(|dirs| dirs == STOCK_LOG_DIR);
+        let is_named_again = text.matches(STOCK_LOG_DIR).count() > 1;
+        if is_images_file && has_stock_dir && !is_named_again {
+            settings.insert("log.dirs".to_owned(), self.single_node_dir().to_owned());
+        }
     }
 
     /// Reads a file that variables do not override.
@@ -145,6 +176,7 @@ impl Mounts<'_> {
             "{name} has no process.roles: this file takes the place of the variables, so it needs all settings"
         );
         let mut settings: Settings = given.collect_map();
+        self.replace_stock_log_dir(file, &mut settings);
         variables::add_log_dir(&mut settings, log_dir);
         let unused = variables::keys(variables).filter(|(name, key)| settings.get(key) != variables.get(*name));
         let warnings = unused.map(|(variable, _)| format!("{variable} has no effect: the settings come from {name}"));
@@ -279,6 +311,38 @@ mod tests {
         );
         let mounted = read(&[(copy.as_str(), stock), (INSTALLED, stock), (BITNAMI, FOR_EVER)], &[]).unwrap();
         assert!(mounted.settings.contains_key("log.retention.ms") && mounted.warnings.is_empty());
+    }
+
+    #[test]
+    fn a_node_without_settings_uses_the_volume_unless_the_directory_in_tmp_exists() {
+        let (mounted, old_data) = ("/tmp/kraft-combined-logs/lost+found/x", "/tmp/kraft-combined-logs/meta.properties");
+        let new_data = "/var/lib/kafka/data/meta.properties";
+        for (files, expected) in [
+            (&[][..], VOLUME),
+            (&[mounted], STOCK_LOG_DIR),
+            (&[old_data, new_data], STOCK_LOG_DIR),
+            (&[mounted, new_data], VOLUME),
+        ] {
+            let files = Vec::from_iter(files.iter().map(|file| (*file, "node.id=1")));
+            assert_eq!(read(&files, &[]).unwrap().settings["log.dirs"], expected, "{files:?}");
+        }
+        assert_eq!(read(&[], &[("KAFKA_LOG_DIRS", STOCK_LOG_DIR)]).unwrap().settings["log.dirs"], STOCK_LOG_DIR);
+    }
+
+    #[test]
+    fn the_images_own_file_means_the_volume_unless_somebody_has_chosen_a_directory() {
+        let stock = include_str!("../../../docker/kafka/server.properties");
+        let copy = format!("{STOCK}{FALLBACK}");
+        let chosen = format!("process.roles=broker\nlog.dirs={STOCK_LOG_DIR}\n");
+        for (text, expected) in [
+            (stock.replace("168", "1"), VOLUME),
+            (stock.replace(STOCK_LOG_DIR, "/mine"), "/mine"),
+            (format!("{stock}{chosen}"), STOCK_LOG_DIR),
+            (chosen, STOCK_LOG_DIR),
+        ] {
+            let inputs = read(&[(copy.as_str(), stock), (FALLBACK, &text)], &[]).unwrap();
+            assert_eq!(inputs.settings["log.dirs"], expected, "{text}");
+        }
     }
 
     #[test]

@@ -34,7 +34,8 @@ const LISTENER_LISTS: [&str; 3] = ["listeners", "advertised.listeners", "listene
 
 /// Returns the settings from the container's `server.properties` and environment variables. `mounted` is the text of
 /// that file, and the variables override it. `log_dir` is the default for `log.dirs`. If there are no settings at all,
-/// this function ignores `log_dir` and returns the single-node defaults of the `apache/kafka` image.
+/// this function ignores `log_dir` and returns the single-node defaults of the `apache/kafka` image, without a
+/// log directory.
 ///
 /// # Errors
 /// A value has an invalid escape, `zookeeper.connect` points to another machine, or a variable of `bitnami/kafka` is not

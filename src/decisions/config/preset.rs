@@ -20,13 +20,12 @@ pub fn single_node() -> Settings {
 }
 
 /// Returns the settings for a container that is given no configuration. They match the image `apache/kafka`: listeners
-/// on all interfaces, advertised as `localhost`, and data in `/tmp/kraft-combined-logs`.
+/// on all interfaces, advertised as `localhost`. The caller chooses the log directory.
 pub fn container() -> Settings {
     of_one_node([
         ("listeners", "PLAINTEXT://:9092,CONTROLLER://:9093"),
         ("advertised.listeners", "PLAINTEXT://localhost:9092"),
         ("controller.quorum.voters", "1@localhost:9093"),
-        ("log.dirs", "/tmp/kraft-combined-logs"),
     ])
 }
 

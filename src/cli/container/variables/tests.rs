@@ -43,7 +43,7 @@ fn the_default_without_variables_or_a_file_is_a_single_node() {
     for mounted in ["", " \n \n"] {
         let config = NodeConfig::from_settings(settings(&[("HOME", "/")], mounted).unwrap()).unwrap();
         assert!(config.is_broker && config.is_controller);
-        assert_eq!(config.log_dirs, ["/tmp/kraft-combined-logs"]);
+        assert!(!config.settings().contains_key("log.dirs"), "the mounts decide");
     }
 }
 

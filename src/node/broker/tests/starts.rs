@@ -14,6 +14,7 @@ use model::ErrorCode;
 use security::Mechanism;
 use security::scram::ScramMechanism;
 
+use crate::lab::{Lab, SECOND};
 use crate::test_client::TestClient;
 use crate::test_port::free_port;
 
@@ -51,6 +52,29 @@ async fn a_node_formats_itself_only_if_nothing_says_that_it_has_company() {
     for alone in [listener.clone(), format!("localhost:{own},127.0.0.1:{own}")] {
         let dir = tempfile::tempdir().unwrap();
         Running::start(combined(dir.path(), &listener, &bootstrap(&alone))).await.unwrap().stop().await.unwrap();
+    }
+}
+
+#[test]
+fn a_node_uses_kafkas_directories_in_tmp_only_once_somebody_has_formatted_them() {
+    let lab = Lab::without_nodes();
+    let stock_dirs = ["", "log.dirs=/tmp/kraft-combined-logs/", "log.dirs=/data\nmetadata.log.dir=/tmp/kafka-logs"];
+    for (number, dirs) in stock_dirs.into_iter().enumerate() {
+        let text = format!(
+            "process.roles=broker,controller\nnode.id=1\ncontroller.listener.names=CONTROLLER\n\
+             listeners=PLAINTEXT://:9092,CONTROLLER://:9093\ncontroller.quorum.voters=1@node{number}:9093\n\
+             ottla.disk.reserve.bytes=262144\n{dirs}"
+        );
+        let config = NodeConfig::from_text(&text, &[]).unwrap();
+        let node = lab.world.add_machine(&format!("node{number}"));
+        node.start(std::future::pending());
+        let reason = lab.world.run(&node, 10 * SECOND, refusal(config.clone())).unwrap();
+        assert!(reason.contains("/tmp may be emptied"), "{dirs}: {reason}");
+        let format_and_start = async move {
+            broker::format(&config, CLUSTER, FormatOptions::default()).unwrap();
+            Running::start(config).await.unwrap().stop().await.unwrap();
+        };
+        lab.world.run(&node, 60 * SECOND, format_and_start).unwrap();
     }
 }
 

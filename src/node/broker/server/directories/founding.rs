@@ -16,6 +16,10 @@ use super::{FormatOptions, absolute, company, format, paths};
 /// may be the root of a whole file system.
 const MAX_SEARCHED_FOLDERS: usize = 1_000;
 
+/// Kafka's default log directory, and the one in its sample configuration. A reboot may empty them, and so does each
+/// restart under systemd's `PrivateTmp`. A node that formatted them by itself would then start anew, and look healthy.
+const STOCK_DIRS: [&str; 2] = ["/tmp/kafka-logs", "/tmp/kraft-combined-logs"];
+
 /// Formats the directories for a new cluster of one node, unless one of them is formatted.
 pub(super) async fn format_if_new(config: Arc<NodeConfig>) -> anyhow::Result<()> {
     let checked = config.clone();
@@ -24,6 +28,7 @@ pub(super) async fn format_if_new(config: Arc<NodeConfig>) -> anyhow::Result<()>
         if is_new {
             check_holds_no_data(&checked)?;
         }
+        check_stock_dirs_are_formatted(&checked)?;
         Ok(is_new)
     };
     if !host::task::blocking(check).await?? {
@@ -74,6 +79,25 @@ pub fn check_holds_no_data(config: &NodeConfig) -> anyhow::Result<()> {
                  directory",
                 dir.display(),
                 found.path.display()
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Refuses to go on if the node would format one of the [`STOCK_DIRS`] by itself. `ottla container` may format them, as
+/// Kafka's images do.
+fn check_stock_dirs_are_formatted(config: &NodeConfig) -> anyhow::Result<()> {
+    if config.may_format_all_log_dirs {
+        return Ok(());
+    }
+    for dir in all_dirs(config)? {
+        let is_stock = STOCK_DIRS.iter().any(|stock| dir == Path::new(stock));
+        if is_stock && matches!(MetaProperties::read(&dir), Ok(None)) {
+            bail!(
+                "{} is not formatted, and /tmp may be emptied at any restart: set log.dirs to a directory that lasts. \
+                 To keep the data in /tmp anyway, run `ottla format` first",
+                dir.display()
             );
         }
     }
