@@ -110,6 +110,7 @@ async fn show(visit: &Visit<'_>, action: Action) -> Result<View, Failure> {
     let status = match &result {
         Some(Err(ToolError::Login(message))) => return Err(ToolError::Login(message.clone()).into()),
         Some(Err(error)) => failure::status(error),
+        Some(Ok(report)) if !is_confirmed && outcome::needs_force(report) => StatusCode::OK,
         Some(Ok(report)) if report.has_failures() => outcome::status(report),
         _ => StatusCode::OK,
     };
@@ -138,9 +139,12 @@ async fn show(visit: &Visit<'_>, action: Action) -> Result<View, Failure> {
 /// Renders the result of a command. For a dry run, that is what the command would do, with a button to confirm it.
 fn result_card(visit: &Visit<'_>, action: &Action, report: &Report) -> Markup {
     let request = visit.request;
-    let (is_confirmed, has_failed) = (is_confirmed(request), report.has_failures());
+    // A change that needs force has not been made. Show it as a preview, also if the user has just confirmed it.
+    let needs_force = outcome::needs_force(report);
+    let is_confirmed = is_confirmed(request) && !needs_force;
+    let has_failed = report.has_failures() && !needs_force;
     let (next, address) = action.next.as_ref().unwrap_or(&action.back);
-    let is_risky = action.warning.is_some() || !report.warnings().is_empty();
+    let is_risky = needs_force || action.warning.is_some() || !report.warnings().is_empty();
     let content = html! {
         @if !has_failed { (outcome::changes(&action.changes)) }
         (outcome::details(report))
@@ -153,7 +157,10 @@ fn result_card(visit: &Visit<'_>, action: &Action, report: &Report) -> Markup {
             footer.start {
                 @if is_confirmed { a.button.primary href=(address) { "Go to " (next) } } @else {
                     form method="post" action=(request.path) {
-                        (forms::hidden(&layout::parameters(request, &["preview"])))
+                        (forms::hidden(&layout::parameters(request, &["preview", "force"])))
+                        @if needs_force {
+                            label.check { input type="checkbox" name="force" required; "Remove unread records" }
+                        }
                         button class=(if is_risky { "danger" } else { "primary" }) { (action.title) }
                     }
                     (layout::button("Cancel", &action.back.1))
@@ -166,6 +173,9 @@ fn result_card(visit: &Visit<'_>, action: &Action, report: &Report) -> Markup {
             (true, false) => (layout::notice(Tone::Good, html! { h2 { "Done." } })),
             (true, true) => (layout::notice(Tone::Bad, html! { h2 { "Some or all changes failed." } })),
             (false, true) => (layout::notice(Tone::Bad, html! { h2 { "This would fail." } })),
+            (false, false) if needs_force => {
+                (layout::notice(Tone::Bad, html! { h2 { "This would remove records that may be unread." } }))
+            }
             (false, false) => {}
         }
         (layout::card(if is_confirmed { "Result" } else { "What would happen" }, content))

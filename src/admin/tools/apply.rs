@@ -49,6 +49,9 @@ pub struct ApplyArgs {
     /// Shows the changes and checks that the cluster would accept them, but changes nothing.
     #[arg(long)]
     dry_run: bool,
+    /// Shortens a retention even if that removes records that a group has not read.
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     prune: Prune,
     /// Adapts a production file to a small test cluster.
@@ -134,10 +137,12 @@ impl ApplyArgs {
             steps.retain(|(step, _)| !outcomes.iter().any(|done| done.step == *step));
             let done = outcomes.len();
             outcomes.extend(steps.into_iter().map(|(step, place)| Outcome::new(step, place)));
-            // Compute the preview only before the first step is done. The preview counts the records that the steps
-            // remove, and records that are already gone cannot be counted.
+            let preview = Preview::of(cluster, file, &outcomes[done..]).await;
+            let refusals = Vec::from_iter(outcomes[done..].iter().map(|outcome| preview.check(&outcome.step).err()));
+            // Report the preview from before the first step. It counts the records that the steps remove, and records
+            // that are already gone cannot be counted.
             if done == 0 {
-                summary.preview = Preview::of(cluster, file, &outcomes).await;
+                summary.preview = preview;
             }
             let on_progress = |outcomes: &[Outcome]| {
                 if !self.dry_run {
@@ -145,6 +150,11 @@ impl ApplyArgs {
                 }
             };
             batches::send(cluster, &mut outcomes, done, true, on_progress).await;
+            for (outcome, refusal) in outcomes[done..].iter_mut().zip(refusals) {
+                if !self.force && outcome.error.is_none() {
+                    outcome.error = refusal;
+                }
+            }
             if !self.dry_run && outcomes.iter().all(|outcome| outcome.error.is_none()) {
                 batches::send(cluster, &mut outcomes, done, false, on_progress).await;
             }

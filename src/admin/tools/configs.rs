@@ -53,6 +53,9 @@ pub enum Command {
         /// A properties file with configurations; values on the command line take precedence.
         #[arg(long, value_name = "FILE")]
         file: Option<PathBuf>,
+        /// Makes the change even if it removes records that a group has not read.
+        #[arg(long)]
+        force: bool,
         /// Only checks whether the configurations could be set.
         #[arg(long)]
         dry_run: bool,
@@ -64,6 +67,9 @@ pub enum Command {
         /// The keys.
         #[arg(value_name = "KEY", required = true)]
         keys: Vec<String>,
+        /// Makes the change even if it removes records that a group has not read.
+        #[arg(long)]
+        force: bool,
         /// Only checks whether the configurations could be removed.
         #[arg(long)]
         dry_run: bool,
@@ -129,15 +135,15 @@ impl ClusterCommand for Command {
         match self {
             Self::List => list(cluster).await,
             Self::Get { resources, keys, all } => get(cluster, &resources.resources(), &keys, all).await,
-            Self::Set { resources, configs, file, dry_run } => {
+            Self::Set { resources, configs, file, force, dry_run } => {
                 let file = file.as_deref().map(crate::input::properties).transpose()?.unwrap_or_default();
                 let merged: BTreeMap<String, String> = file.into_iter().chain(configs).collect_map();
                 let changes: Vec<_> = merged.into_iter().map(|(key, value)| (key, Some(value))).collect();
-                change(cluster, &resources.resources(), &changes, dry_run).await
+                change(cluster, &resources.resources(), &changes, force, dry_run).await
             }
-            Self::Unset { resources, keys, dry_run } => {
+            Self::Unset { resources, keys, force, dry_run } => {
                 let changes: Vec<_> = keys.into_iter().map(|key| (key, None)).collect();
-                change(cluster, &resources.resources(), &changes, dry_run).await
+                change(cluster, &resources.resources(), &changes, force, dry_run).await
             }
             Self::Diff { resources } => diff::diff(cluster, &resources.resources()).await,
         }
@@ -284,26 +290,29 @@ async fn change(
     cluster: &mut Cluster,
     resources: &[Resource],
     changes: &[(String, Option<String>)],
+    is_forced: bool,
     is_dry_run: bool,
 ) -> Result<Report, ToolError> {
     let all = resources.iter().map(|resource| (resource.clone(), changes.to_vec())).collect();
     let mut forecast = Forecast::of_configs(cluster, &all).await;
     let mut results = Changes::new(is_dry_run);
-    let mut is_any_changed = false;
+    let mut shows_forecast = false;
     for resource in resources {
         if changes.is_empty() {
             results.skip(resource.to_string(), "the file has no settings");
             continue;
         }
-        let result = change_one(cluster, resource, changes, is_dry_run).await;
-        if result.is_ok() {
-            is_any_changed = true;
+        let allowed = if is_forced { Ok(()) } else { forecast.check(resource) };
+        // Validate a refused change too. If the cluster would not accept it, `--force` is the wrong advice.
+        let result = change_one(cluster, resource, changes, is_dry_run || allowed.is_err()).await.and(allowed);
+        if Forecast::is_shown(&result, is_dry_run) {
+            shows_forecast = true;
         } else if resource.kind == ResourceType::Topic {
             forecast.forget_topic(&resource.name);
         }
         results.add(resource.to_string(), result);
     }
-    if is_any_changed {
+    if shows_forecast {
         results.add_forecast(&forecast);
         if resources.iter().any(|resource| resource.kind == ResourceType::Broker) {
             for (key, _) in changes.iter().filter(|(_, value)| value.is_some()) {

@@ -2,7 +2,8 @@
 //!
 //! A [`Forecast`] is made before the change, both in a dry run and in a real run. A forecast never fails: what it
 //! cannot find out within half of the timeout is reported as unknown. So it cannot prevent the deletion of a topic in
-//! an unhealthy cluster.
+//! an unhealthy cluster. A change of configs is no deletion by its name, so it needs `--force` unless the forecast shows
+//! that it removes nothing unread ([`Forecast::check`]).
 
 mod extent;
 mod removal;
@@ -16,8 +17,9 @@ use client::leaders;
 use model::TopicPartition;
 use sorting::Collect as _;
 
-use crate::configs::Resource;
+use crate::configs::{Resource, ResourceType};
 use crate::error::ToolError;
+use crate::report::{counted, first_few};
 use extent::{Cut, Removed};
 use removal::UnreadRecords;
 pub use removal::{Cause, Removal};
@@ -31,8 +33,14 @@ pub struct Forecast {
     topics: BTreeMap<String, TopicForecast>,
     /// The position of each group in the partitions that lose records; `None` if the groups are unknown.
     groups: Option<unread::Positions>,
-    /// Why some affected topics may be missing from `topics`.
+    /// True if the client may describe every group, so that `groups` lacks none.
+    sees_all_groups: bool,
+    /// Why it is not known what some topics lose.
     gap: Option<String>,
+    /// True if it is not even known which topics are affected.
+    has_failed: bool,
+    /// The topics and brokers whose changes decide which records are kept.
+    resources: Vec<Resource>,
 }
 
 #[derive(Debug)]
@@ -77,21 +85,87 @@ impl Forecast {
         if changes.is_empty() {
             return forecast;
         }
+        forecast.resources = changes.keys().map(|resource| (*resource).clone()).collect();
         let measured = async {
             let mut cluster = connect(cluster).await?;
-            let (cuts, gap) = retention::cuts(&mut cluster, &changes).await?;
-            forecast.measure(Some(&mut cluster), cuts).await;
-            Ok::<_, ToolError>(gap)
+            let cuts = retention::cuts(&mut cluster, &changes).await?;
+            forecast.measure(Some(&mut cluster), cuts.partitions).await;
+            for (name, cut) in cuts.hidden_topics {
+                forecast.topics.insert(name, TopicForecast { cause: cut.cause(), partitions: BTreeMap::new() });
+            }
+            Ok::<_, ToolError>(cuts.gap)
         };
-        let gap = measured.await.unwrap_or_else(|error| Some(error.to_string()));
-        Self { gap, ..forecast }
+        match measured.await {
+            Ok(gap) => Self { gap, ..forecast },
+            Err(error) => Self { gap: Some(error.to_string()), has_failed: true, ..forecast },
+        }
+    }
+
+    /// Checks that the change of this resource's configs may be made without `--force`.
+    ///
+    /// # Errors
+    /// The change would remove records that are not known to have been read.
+    pub fn check(&self, resource: &Resource) -> Result<(), ToolError> {
+        if !self.resources.contains(resource) {
+            return Ok(());
+        }
+        let mut reasons = Vec::new();
+        if self.has_failed {
+            reasons.extend(self.warning());
+        }
+        for (name, topic) in &self.topics {
+            if resource.kind == ResourceType::Broker || resource.name == *name {
+                reasons.extend(self.reason_to_refuse(name, topic));
+            }
+        }
+        let Some(first) = reasons.first() else { return Ok(()) };
+        let others = match reasons.len() {
+            1 => String::new(),
+            count => format!(" (one of {count} such topics)"),
+        };
+        Err(ToolError::NeedsForce(format!("{first}{others}; check the value and its unit, or use --force")))
+    }
+
+    /// Returns true if the output lists what a change with this result removes. A dry run also does so if the change
+    /// needs `--force`, so that the user can decide.
+    pub fn is_shown(result: &Result<(), ToolError>, is_dry_run: bool) -> bool {
+        match result {
+            Ok(()) => true,
+            Err(error) => is_dry_run && error.needs_force(),
+        }
+    }
+
+    /// Describes the unread records that a topic would lose. Returns `None` if it is known that there are none.
+    fn reason_to_refuse(&self, name: &str, topic: &TopicForecast) -> Option<String> {
+        let removal = self.removal(name, topic);
+        let records = match removal.records {
+            Some(0) => return None,
+            Some(records) => counted(records, "record"),
+            None => return Some(format!("it is not known how many records topic {name} would lose")),
+        };
+        let bound = if topic.cause == Cause::Compaction { "up to " } else { "" };
+        let loss = format!("topic {name} would lose {bound}{records}");
+        let has_groups = self.groups.as_ref().is_some_and(|groups| groups.contains_key(name));
+        match removal.unread {
+            Some(unread) if !unread.is_empty() => {
+                let groups = first_few(unread.iter().map(|it| format!("group {}", it.group)));
+                Some(format!("{loss}, not all read by {groups}"))
+            }
+            Some(_) if self.sees_all_groups && has_groups => None,
+            Some(_) if self.sees_all_groups => Some(format!("{loss}, which no group has read")),
+            Some(_) => Some(format!("{loss}, and not all groups can be listed with this login")),
+            None => Some(format!("{loss}, and the groups cannot be listed")),
+        }
     }
 
     async fn measure(&mut self, cluster: Option<&mut Cluster>, cuts: BTreeMap<TopicPartition, Cut>) {
         let mut removed = BTreeMap::new();
         if let Some(cluster) = cluster {
             removed = extent::measure(cluster, &cuts).await;
-            self.groups = unread::positions(cluster, &removed).await;
+            if let Some(groups) = unread::groups(cluster, &removed).await {
+                self.sees_all_groups = groups.is_complete;
+                self.groups = Some(groups.positions);
+            }
         }
         for (partition, cut) in cuts {
             let topic = self.topics.entry(partition.topic.to_string());

@@ -38,14 +38,17 @@ pub enum ToolError {
     /// A signal has ended the command.
     #[error("{0}")]
     Interrupted(String),
+    /// A change would remove unread records, and `--force` was not given.
+    #[error("{0}")]
+    NeedsForce(String),
 }
 
 /// The JSON form of an error.
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ErrorReport {
-    /// Kafka's name for the error, or one of `INVALID_USAGE`, `CONNECTION_FAILED`, `LOGIN_FAILED`, `OUTPUT_FAILED` and
-    /// `INTERRUPTED`.
+    /// Kafka's name for the error, or one of `INVALID_USAGE`, `CONNECTION_FAILED`, `LOGIN_FAILED`, `OUTPUT_FAILED`,
+    /// `INTERRUPTED` and `NEEDS_FORCE`.
     pub code: String,
     /// The explanation.
     pub message: String,
@@ -67,7 +70,7 @@ impl ToolError {
     /// Returns true if a retry may succeed: for connection errors, and for codes that [`is_transient`] accepts.
     pub fn is_transient(&self) -> bool {
         match self {
-            Self::Usage(_) | Self::Login(_) | Self::Output(_) | Self::Interrupted(_) => false,
+            Self::Usage(_) | Self::Login(_) | Self::Output(_) | Self::Interrupted(_) | Self::NeedsForce(_) => false,
             Self::Kafka { code, .. } => is_transient(*code),
             Self::Connection(_) => true,
         }
@@ -87,7 +90,8 @@ impl ToolError {
             | Self::Connection(text)
             | Self::Login(text)
             | Self::Output(text)
-            | Self::Interrupted(text) => text,
+            | Self::Interrupted(text)
+            | Self::NeedsForce(text) => text,
         };
         *text = if text.is_empty() { context.to_string() } else { format!("{context}: {text}") };
         self
@@ -110,6 +114,11 @@ impl ToolError {
         matches!(self, Self::Kafka { code, .. } if *code == expected.code())
     }
 
+    /// Returns true if the change was refused only because `--force` was not given.
+    pub fn needs_force(&self) -> bool {
+        matches!(self, Self::NeedsForce(_))
+    }
+
     /// Creates the error for output that cannot be written, for example to a full disk.
     pub fn output(error: &std::io::Error) -> Self {
         Self::Output(format!("the output cannot be written: {error}"))
@@ -119,7 +128,12 @@ impl ToolError {
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Usage(_) => 2,
-            Self::Kafka { .. } | Self::Connection(_) | Self::Login(_) | Self::Output(_) | Self::Interrupted(_) => 1,
+            Self::Kafka { .. }
+            | Self::Connection(_)
+            | Self::Login(_)
+            | Self::Output(_)
+            | Self::Interrupted(_)
+            | Self::NeedsForce(_) => 1,
         }
     }
 
@@ -164,6 +178,7 @@ impl From<&ToolError> for ErrorReport {
             ToolError::Login(_) => "LOGIN_FAILED".to_owned(),
             ToolError::Output(_) => "OUTPUT_FAILED".to_owned(),
             ToolError::Interrupted(_) => "INTERRUPTED".to_owned(),
+            ToolError::NeedsForce(_) => "NEEDS_FORCE".to_owned(),
         };
         Self { code, message: error.with_remedy() }
     }

@@ -70,7 +70,7 @@ fn refusal_notice(topic: &str, problem: &str) -> Notice {
     }
     let text = format!(
         "it is compacted at the source, which a tiered copy cannot be; turn the tier off here, which deletes the \
-         records that are only in the tier: `ottla config set --topic {topic} remote.storage.enable=false \
+         records that are only in the tier: `ottla config set --topic {topic} --force remote.storage.enable=false \
          remote.log.delete.on.disable=true`"
     );
     Notice::topic(topic, text)

@@ -32,9 +32,14 @@ pub async fn configure(visit: &mut Visit<'_>) -> Result<Action, Failure> {
     let value = request.parameters.iter().find(|(name, _)| name == "value").map(|(_, value)| value.as_str());
     // Ignore a secret that arrives in the URL, so that no link or form can come to rely on passing secrets that way.
     let value = value.filter(|_| request.is_form || !has_secret);
-    let command = |verb| match (owner.kind, name) {
-        ("broker", "") => Command::new(["config", verb]).flag("broker-defaults"),
-        _ => Command::new(["config", verb]).option(owner.kind, name),
+    // Only the confirming form can force a change. A link that did so would hide the refusal from the preview.
+    let is_forced = request.is_form && request.parameter("force").is_some();
+    let command = |verb| {
+        let command = match (owner.kind, name) {
+            ("broker", "") => Command::new(["config", verb]).flag("broker-defaults"),
+            _ => Command::new(["config", verb]).option(owner.kind, name),
+        };
+        if is_forced { command.flag("force") } else { command }
     };
     let set = |value: &str| command("set").argument(&format!("{key}={value}"));
     let (command, new) = match value {

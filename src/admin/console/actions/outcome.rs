@@ -11,10 +11,19 @@ use crate::layout::{self, Tone, format};
 /// The maximum number of partitions or warnings that are listed.
 const MAX_ROWS: usize = 200;
 
+fn error_codes(report: &Report) -> Vec<&str> {
+    let entries = report.json().as_object().into_iter().flat_map(|fields| fields.values()).filter_map(Value::as_array);
+    entries.flatten().filter_map(|entry| entry["error"]["code"].as_str()).collect()
+}
+
+/// Returns true if the command's one change was refused because it removes unread records.
+pub fn needs_force(report: &Report) -> bool {
+    error_codes(report) == ["NEEDS_FORCE"]
+}
+
 /// Returns the status of a report with failures.
 pub fn status(report: &Report) -> StatusCode {
-    let entries = report.json().as_object().into_iter().flat_map(|fields| fields.values()).filter_map(Value::as_array);
-    let codes: Vec<&str> = entries.flatten().filter_map(|entry| entry["error"]["code"].as_str()).collect();
+    let codes = error_codes(report);
     let has = |part: &str| codes.iter().any(|code| code.contains(part));
     if has("AUTHORIZATION_FAILED") {
         StatusCode::FORBIDDEN

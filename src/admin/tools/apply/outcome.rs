@@ -180,7 +180,7 @@ impl Summary {
 
         let mut effective = Vec::new();
         for (outcome, change) in outcomes.iter().zip(&changes) {
-            let would_be_made = self.is_dry_run && change.state == ChangeState::Planned;
+            let would_be_made = self.is_dry_run && outcome.error.as_ref().is_none_or(ToolError::needs_force);
             if would_be_made || matches!(change.state, ChangeState::Done | ChangeState::Unconfirmed) {
                 effective.push(&outcome.step);
             }

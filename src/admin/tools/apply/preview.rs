@@ -12,6 +12,7 @@ use super::prune::is_of_streams;
 use super::step::{Step, new_values};
 use crate::configs::{self, Resource, ResourceType};
 use crate::consequences::{ConfigChanges, Forecast, Removal};
+use crate::error::ToolError;
 use crate::report::first_few;
 use crate::{acl, quota, topic};
 
@@ -19,8 +20,7 @@ use crate::{acl, quota, topic};
 #[derive(Debug, Default)]
 pub struct Preview {
     deletions: Vec<Removal>,
-    retention: Vec<Removal>,
-    gap: Option<String>,
+    of_configs: Forecast,
     of_rules: Vec<String>,
     /// The cluster's default replication factor. It is read only if the plan creates a topic with an explicit factor.
     default_replicas: Option<i16>,
@@ -44,9 +44,10 @@ impl Preview {
             }
         }
         let deletions = Forecast::of_deletion(cluster, &deleted).await.removals();
-        let forecast = Forecast::of_configs(cluster, &configured).await;
-        let mut retention = forecast.removals();
-        retention.retain(|removal| !deleted.contains(&removal.topic));
+        let mut of_configs = Forecast::of_configs(cluster, &configured).await;
+        for topic in &deleted {
+            of_configs.forget_topic(topic);
+        }
         let default_replicas = match topic_with_factor {
             Some(name) => topic::default_replicas(cluster, name).await,
             None => None,
@@ -60,7 +61,15 @@ impl Preview {
             of_rules = super::rules::breaches(cluster, file, &new).await.unwrap_or_else(unchecked);
             of_rules.extend(crate::rule::effects::on_protection(cluster, &rules).await);
         }
-        Self { of_rules, deletions, retention, gap: forecast.warning(), default_replicas, min_isr }
+        Self { of_rules, deletions, of_configs, default_replicas, min_isr }
+    }
+
+    /// Checks that a step may be made without `--force`.
+    pub fn check(&self, step: &Step) -> Result<(), ToolError> {
+        match step {
+            Step::Configure(resource, _) => self.of_configs.check(resource),
+            _ => Ok(()),
+        }
     }
 
     /// Returns what these steps of the plan remove.
@@ -78,8 +87,10 @@ impl Preview {
                 _ => {}
             }
         }
-        let retention = self.retention.iter().filter(|it| changes_defaults || configured.contains(&it.topic));
-        retention.chain(self.deletions.iter().filter(|it| deleted.contains(&it.topic))).cloned().collect()
+        let mut removals = self.of_configs.removals();
+        removals.retain(|it| changes_defaults || configured.contains(&it.topic));
+        removals.extend(self.deletions.iter().filter(|it| deleted.contains(&it.topic)).cloned());
+        removals
     }
 
     /// Returns the warnings for these steps of the plan, besides those for their removals.
@@ -98,7 +109,7 @@ impl Preview {
             }
         }
         if steps.iter().any(|step| matches!(step, Step::Configure(..))) {
-            warnings.extend(self.gap.clone());
+            warnings.extend(self.of_configs.warning());
         }
         warnings
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use client::cluster::Cluster;
-use client::leaders;
+use client::leaders::{self, Results};
 use model::TopicPartition;
 
 use super::Cause;
@@ -19,6 +19,8 @@ pub enum Cut {
     Retention(Limits),
     /// Turns compaction on, which may remove any record.
     Compaction,
+    /// Changes the retention, but the old or the new limits cannot be read.
+    Unknown,
 }
 
 /// The limits of retention that a change makes stricter.
@@ -35,8 +37,22 @@ impl Cut {
         match self {
             Self::Deletion => Cause::Deletion,
             Self::Trim(_) => Cause::Trim,
-            Self::Retention(_) => Cause::Retention,
+            Self::Retention(_) | Self::Unknown => Cause::Retention,
             Self::Compaction => Cause::Compaction,
+        }
+    }
+
+    /// Returns a change of configs that removes at least as much as each of the two.
+    pub fn or(self, other: Self) -> Self {
+        let lower = |a: Option<i64>, b: Option<i64>| a.into_iter().chain(b).min();
+        match (self, other) {
+            (Self::Retention(a), Self::Retention(b)) => Self::Retention(Limits {
+                ms: lower(a.ms, b.ms),
+                bytes: lower(a.bytes, b.bytes),
+                drops_remote: a.drops_remote || b.drops_remote,
+            }),
+            (Self::Retention(_), _) => other,
+            _ => self,
         }
     }
 }
@@ -69,10 +85,17 @@ pub async fn measure(cluster: &mut Cluster, cuts: &BTreeMap<TopicPartition, Cut>
         }
     }
     let first_kept = leaders::list_offsets(cluster, &oldest_kept, false).await.unwrap_or_default();
+    let first_records =
+        leaders::list_offsets(cluster, &leaders::at(oldest_kept.keys(), 0), false).await.unwrap_or_default();
     let mut all = BTreeMap::new();
     for ((partition, cut), extent) in cuts.iter().zip(extents) {
-        let first_kept = first_kept.get(partition).and_then(|offset| offset.as_ref().ok());
-        if let Some(removed) = removed(*cut, &extent, first_kept.copied()) {
+        let offset_in = |offsets: &Results<i64>| offsets.get(partition)?.as_ref().ok().copied();
+        let mut first_kept = offset_in(&first_kept);
+        // Compaction may have emptied the offsets at the start of the log. If the first record stays, nothing is lost.
+        if first_kept >= Some(0) && first_kept == offset_in(&first_records) {
+            first_kept = extent.start;
+        }
+        if let Some(removed) = removed(*cut, &extent, first_kept) {
             all.insert(partition.clone(), removed);
         }
     }
@@ -88,7 +111,8 @@ fn removed(cut: Cut, extent: &Extent, first_kept: Option<i64>) -> Option<Removed
     let new_start = match cut {
         Cut::Deletion | Cut::Compaction | Cut::Trim(..0) => end,
         Cut::Trim(offset) => offset,
-        Cut::Retention(_) if start == end => end,
+        Cut::Retention(_) | Cut::Unknown if start == end => end,
+        Cut::Unknown => return None,
         Cut::Retention(limits) => {
             let mut new_start = start;
             if limits.ms.is_some() {
@@ -137,6 +161,7 @@ mod tests {
             (limits(Some(1), Some(5_000), false), Some(140), Some((40, 400))),
             (limits(None, None, true), None, Some((70, 700))),
             (limits(Some(1), None, false), None, None),
+            (Cut::Unknown, None, None),
         ] {
             let found = removed(cut, &extent, first_kept).map(|it| (it.records(), it.bytes.unwrap()));
             assert_eq!(found, expected, "{cut:?}");

@@ -63,7 +63,7 @@ impl Removal {
         let verb = if is_dry_run { "would remove" } else { "removes" };
         let start = format!("topic {}: {subject} {verb}", self.topic);
         let Some(records) = self.records else {
-            return Some(format!("{start} an unknown number of records: a leader does not tell its offsets or size"));
+            return Some(format!("{start} an unknown number of records: the brokers do not tell enough"));
         };
         let bound = if self.cause == Cause::Compaction { "up to " } else { "" };
         let size = match self.bytes {

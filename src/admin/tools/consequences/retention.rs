@@ -1,12 +1,13 @@
 //! Compares what topics keep before and after a change of their configurations, or of the brokers' defaults.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use client::cluster::Cluster;
 use client::leaders;
 use config::Scope;
+use kafka_protocol::messages::ListConfigResourcesRequest;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult as Described;
-use model::TopicPartition;
+use model::{ErrorCode, TopicPartition};
 
 use super::ConfigChanges;
 use super::extent::{Cut, Limits};
@@ -24,8 +25,10 @@ const OF_TOPIC: i8 = 1;
 const OF_BROKER: i8 = 2;
 const OF_ALL_BROKERS: i8 = 3;
 
+/// New values by key; `None` removes a key.
+type Values<'a> = BTreeMap<&'a str, Option<&'a str>>;
 /// The new values of each resource.
-type Changes<'a> = BTreeMap<&'a Resource, BTreeMap<&'a str, Option<&'a str>>>;
+type Changes<'a> = BTreeMap<&'a Resource, Values<'a>>;
 
 /// Returns the changes that decide which records are kept.
 pub fn relevant(changes: &ConfigChanges) -> Changes<'_> {
@@ -49,97 +52,180 @@ fn default_keys() -> impl Iterator<Item = &'static str> {
     KEYS.into_iter().flat_map(config::topic_synonyms).map(|(name, _)| *name)
 }
 
-/// Returns the partitions that will keep less. If some may be missing from the result, also returns the reason.
-pub async fn cuts(
-    cluster: &mut Cluster,
-    changes: &Changes<'_>,
-) -> Result<(BTreeMap<TopicPartition, Cut>, Option<String>), ToolError> {
-    let changes_defaults = changes.keys().any(|resource| resource.kind == ResourceType::Broker);
-    let mut topics = leaders::topics(cluster, &[]).await?;
-    topics.retain(|topic| changes_defaults || changes.contains_key(&Resource::topic(&leaders::name(topic))));
-    let resources = Vec::from_iter(topics.iter().map(|topic| Resource::topic(&leaders::name(topic))));
-    let described = configs::describe_each(cluster, &resources, Some(&KEYS)).await?;
-
-    let removes_keys = changes.values().flat_map(BTreeMap::values).any(Option::is_none);
-    let mut gap = None;
-    let mut defaults = Defaults::default();
-    if changes_defaults || removes_keys {
-        match Defaults::read(cluster, changes).await {
-            Ok(found) => defaults = found,
-            Err(error) => gap = Some(error.context("the brokers' defaults").to_string()),
-        }
-    }
-    defaults.change(changes);
-
-    let mut cuts = BTreeMap::new();
-    for ((topic, resource), described) in topics.iter().zip(&resources).zip(described) {
-        match described {
-            Ok(described) => {
-                let new = after(&described, changes.get(resource), &defaults);
-                if let Some(cut) = cut(&configs::values(described), &new) {
-                    cuts.extend(leaders::partitions_of(topic).map(|partition| (partition, cut)));
-                }
-            }
-            Err(error) => gap = Some(error.context(resource).to_string()),
-        }
-    }
-    Ok((cuts, gap))
+/// What will keep less after a change, or may do so.
+#[derive(Default)]
+pub struct Cuts {
+    pub partitions: BTreeMap<TopicPartition, Cut>,
+    /// The topics whose partitions the client may not describe.
+    pub hidden_topics: Vec<(String, Cut)>,
+    /// Why the old or the new limits of some topics are not known.
+    pub gap: Option<String>,
 }
 
-/// The brokers' values, by key and source.
+/// Returns the partitions and the topics that will keep less, or may do so.
+pub async fn cuts(cluster: &mut Cluster, changes: &Changes<'_>) -> Result<Cuts, ToolError> {
+    let changes_defaults = changes.keys().any(|resource| resource.kind == ResourceType::Broker);
+    // Metadata responses silently leave out the topics that the client may not describe. The change reaches those too.
+    let mut affected = BTreeSet::<Resource>::new();
+    if changes_defaults {
+        affected.extend(all_topics(cluster).await?);
+    }
+    let named = changes.keys().filter(|resource| resource.kind == ResourceType::Topic);
+    affected.extend(named.map(|resource| (*resource).clone()));
+    let mut visible = BTreeMap::new();
+    for topic in leaders::topics(cluster, &[]).await? {
+        visible.insert(Resource::topic(&leaders::name(&topic)), topic);
+    }
+    if changes_defaults {
+        affected.extend(visible.keys().cloned());
+    }
+    let resources = Vec::from_iter(affected);
+    let described = configs::describe_each(cluster, &resources, Some(&KEYS)).await?;
+
+    let removes_keys = |values: &Values<'_>| values.values().any(Option::is_none);
+    let mut brokers = Ok(Vec::new());
+    if changes_defaults || changes.values().any(removes_keys) {
+        brokers = Broker::read_all(cluster, changes).await.map_err(|error| error.context("the brokers' defaults"));
+    }
+
+    let mut cuts = Cuts::default();
+    for (resource, described) in resources.iter().zip(described) {
+        let topic = visible.get(resource);
+        let is_unknown = described.as_ref().is_err_and(|error| error.is(ErrorCode::UnknownTopicOrPartition));
+        if topic.is_none() && is_unknown {
+            continue;
+        }
+        let own = changes.get(resource);
+        let needs_defaults = changes_defaults || own.is_some_and(removes_keys);
+        let found = match (described, &brokers) {
+            (Ok(described), _) if !needs_defaults => Ok(Broker::default().cut(&described, own)),
+            // Any broker may become the leader of a partition, and then applies its own defaults.
+            (Ok(described), Ok(brokers)) => Ok(brokers.iter().filter_map(|it| it.cut(&described, own)).reduce(Cut::or)),
+            (Err(_), Ok(brokers)) if own.is_none() && !brokers.iter().any(Broker::may_keep_less) => Ok(None),
+            (Err(error), _) => Err(error.context(resource)),
+            (Ok(_), Err(error)) => Err(error.clone()),
+        };
+        let cut = match found {
+            Ok(None) => continue,
+            Ok(Some(cut)) => cut,
+            Err(error) => {
+                cuts.gap = Some(error.to_string());
+                Cut::Unknown
+            }
+        };
+        match topic {
+            Some(topic) => cuts.partitions.extend(leaders::partitions_of(topic).map(|partition| (partition, cut))),
+            None => cuts.hidden_topics.push((resource.name.clone(), cut)),
+        }
+    }
+    Ok(cuts)
+}
+
+/// Returns all topics, also those that the client may not describe. Returns none for Apache Kafka before 4.1, which
+/// cannot list them.
+async fn all_topics(cluster: &mut Cluster) -> Result<Vec<Resource>, ToolError> {
+    if !cluster.supports(wire::ApiKey::ListConfigResources as i16, 1) {
+        return Ok(Vec::new());
+    }
+    let request = ListConfigResourcesRequest::default().with_resource_types(vec![ResourceType::Topic as i8]);
+    let response = cluster.call(&request).await?;
+    crate::error::check(response.error_code, None)?;
+    Ok(response.config_resources.iter().map(|topic| Resource::topic(&topic.resource_name)).collect())
+}
+
+/// The defaults of one broker, before and after the changes.
 #[derive(Debug, Default)]
-struct Defaults {
-    values: BTreeMap<String, BTreeMap<i8, String>>,
-    changed: Vec<String>,
+struct Broker {
+    before: Defaults,
+    after: Defaults,
+}
+
+/// A broker's values, by key and source.
+#[derive(Clone, Debug, Default)]
+struct Defaults(BTreeMap<String, BTreeMap<i8, String>>);
+
+impl Broker {
+    /// Reads the default retention settings of each broker that responds. The synonyms that DescribeConfigs lists for a
+    /// topic are not enough, because they lack `log.retention.hours`, and are those of a single broker.
+    async fn read_all(cluster: &mut Cluster, changes: &Changes<'_>) -> Result<Vec<Self>, ToolError> {
+        let resources = Vec::from_iter(cluster.broker_ids().await?.into_iter().map(Resource::broker));
+        let described = configs::describe_each(cluster, &resources, Some(&Vec::from_iter(default_keys()))).await?;
+        let mut brokers = Vec::new();
+        let mut failure = ToolError::Connection("no broker is known".to_owned());
+        for (resource, described) in resources.iter().zip(described) {
+            match described {
+                Ok(described) => brokers.push(Self::new(resource, &described, changes)),
+                Err(error) if changes.contains_key(resource) => return Err(error),
+                Err(error) => failure = error,
+            }
+        }
+        if brokers.is_empty() { Err(failure) } else { Ok(brokers) }
+    }
+
+    fn new(resource: &Resource, described: &[Described], changes: &Changes<'_>) -> Self {
+        let mut before = Defaults::default();
+        for synonym in described.iter().flat_map(|config| &config.synonyms) {
+            before.set(&synonym.name, synonym.source, synonym.value.as_deref());
+        }
+        let mut after = before.clone();
+        for (source, resource) in [(OF_BROKER, resource), (OF_ALL_BROKERS, &Resource::broker_defaults())] {
+            for (key, value) in changes.get(resource).into_iter().flatten() {
+                after.set(key, source, *value);
+            }
+        }
+        Self { before, after }
+    }
+
+    /// Returns what a topic loses on this broker. `own` has the changes of the topic's own configs.
+    fn cut(&self, described: &[Described], own: Option<&Values<'_>>) -> Option<Cut> {
+        let mut old = Configs::new();
+        let mut new = Configs::new();
+        for config in described {
+            let key = config.name.as_str();
+            let follows_changed_default = config.config_source != OF_TOPIC && self.changes(key);
+            let mut old_value = config.value.as_ref().map(ToString::to_string);
+            if follows_changed_default {
+                old_value = self.before.value(key);
+            }
+            let new_value = match own.and_then(|own| own.get(key)) {
+                Some(Some(value)) => Some((*value).to_owned()),
+                Some(None) => self.after.value(key),
+                None if follows_changed_default => self.after.value(key),
+                None => old_value.clone(),
+            };
+            old.extend(old_value.map(|value| (key.to_owned(), value)));
+            new.extend(new_value.map(|value| (key.to_owned(), value)));
+        }
+        cut(&old, &new)
+    }
+
+    fn changes(&self, topic_key: &str) -> bool {
+        self.before.value(topic_key) != self.after.value(topic_key)
+    }
+
+    /// Returns false if no topic keeps less under the new defaults, whatever its own configs are.
+    fn may_keep_less(&self) -> bool {
+        let is_stricter = |key: &str| {
+            let limit = |defaults: &Defaults| parse_limit(&defaults.value(key)?);
+            stricter(limit(&self.before), limit(&self.after)).is_some()
+        };
+        self.changes(POLICY) || is_stricter(MS) || is_stricter(BYTES)
+    }
 }
 
 impl Defaults {
-    /// Reads the brokers' default retention settings. Asks the broker whose config is being changed, if there is one,
-    /// and otherwise the bootstrap broker. The synonyms that DescribeConfigs lists for a topic are not enough, because
-    /// they lack `log.retention.hours`.
-    async fn read(cluster: &mut Cluster, changes: &Changes<'_>) -> Result<Self, ToolError> {
-        let named = changes.keys().find(|it| it.kind == ResourceType::Broker && !it.name.is_empty());
-        let broker = match named {
-            Some(broker) => (*broker).clone(),
-            None => Resource::broker(cluster.bootstrap_id().await?.unwrap_or_default()),
+    fn set(&mut self, key: &str, source: i8, value: Option<&str>) {
+        let sources = self.0.entry(key.to_owned()).or_default();
+        match value {
+            Some(value) => sources.insert(source, value.to_owned()),
+            None => sources.remove(&source),
         };
-        let described = configs::describe_all(cluster, &[broker], Some(&Vec::from_iter(default_keys()))).await?;
-        let mut defaults = Self::default();
-        for synonym in described.iter().flatten().flat_map(|config| &config.synonyms) {
-            // A value that is set on one particular broker does not apply to the other brokers. So use such a value
-            // only if the command changes that broker's config.
-            let applies = synonym.source != OF_BROKER || named.is_some();
-            if applies && let Some(value) = &synonym.value {
-                defaults.values.entry(synonym.name.to_string()).or_default().insert(synonym.source, value.to_string());
-            }
-        }
-        Ok(defaults)
-    }
-
-    /// Applies the changes of broker configs to these defaults. A change to a single broker counts for all topics,
-    /// because that broker may become the leader of any partition.
-    fn change(&mut self, changes: &Changes<'_>) {
-        for (resource, values) in changes.iter().filter(|(resource, _)| resource.kind == ResourceType::Broker) {
-            let source = if resource.name.is_empty() { OF_ALL_BROKERS } else { OF_BROKER };
-            for (key, value) in values {
-                let sources = self.values.entry((*key).to_owned()).or_default();
-                match value {
-                    Some(value) => sources.insert(source, (*value).to_owned()),
-                    None => sources.remove(&source),
-                };
-                self.changed.push((*key).to_owned());
-            }
-        }
-    }
-
-    fn is_changed(&self, topic_key: &str) -> bool {
-        config::topic_synonyms(topic_key).iter().any(|(name, _)| self.changed.iter().any(|changed| changed == name))
     }
 
     /// Returns the value for a topic that has none of its own.
     fn value(&self, topic_key: &str) -> Option<String> {
         for (name, factor) in config::topic_synonyms(topic_key) {
-            let Some(text) = self.values.get(*name).and_then(|sources| sources.values().next()) else { continue };
+            let Some(text) = self.0.get(*name).and_then(|sources| sources.values().next()) else { continue };
             return Some(match text.trim().parse::<i64>() {
                 Ok(number) => number.saturating_mul(*factor).to_string(),
                 Err(_) => text.clone(),
@@ -147,22 +233,6 @@ impl Defaults {
         }
         Some(config::key(Scope::Topic, topic_key)?.default_value()?.to_string())
     }
-}
-
-/// Returns the effective values of a topic after the changes.
-fn after(described: &[Described], changes: Option<&BTreeMap<&str, Option<&str>>>, defaults: &Defaults) -> Configs {
-    let mut values = Configs::new();
-    for config in described {
-        let key = config.name.as_str();
-        let value = match changes.and_then(|changes| changes.get(key)) {
-            Some(Some(value)) => Some((*value).to_owned()),
-            Some(None) => defaults.value(key),
-            None if config.config_source != OF_TOPIC && defaults.is_changed(key) => defaults.value(key),
-            None => config.value.as_ref().map(ToString::to_string),
-        };
-        values.extend(value.map(|value| (key.to_owned(), value)));
-    }
-    values
 }
 
 /// Returns what `new` removes that `old` keeps.
@@ -189,8 +259,11 @@ fn has_policy(configs: &Configs, policy: &str) -> bool {
 
 /// Returns a limit of retention; `None` if there is none, or if the cleanup policy ignores it.
 fn limit(configs: &Configs, key: &str) -> Option<i64> {
-    let limit: i64 = configs.get(key)?.trim().parse().ok()?;
-    if limit >= 0 && has_policy(configs, "delete") { Some(limit) } else { None }
+    if has_policy(configs, "delete") { parse_limit(configs.get(key)?) } else { None }
+}
+
+fn parse_limit(text: &str) -> Option<i64> {
+    text.trim().parse().ok().filter(|limit| *limit >= 0)
 }
 
 fn stricter(old: Option<i64>, new: Option<i64>) -> Option<i64> {

@@ -188,15 +188,32 @@ pub async fn groups(cluster: &mut Cluster, names: &[String]) -> Result<Vec<Descr
     Ok(groups)
 }
 
-async fn describe_group(cluster: &mut Cluster, group: ListedGroup) -> Result<DescribedGroup, ToolError> {
-    let ((assignor, members), topology) = match group.r#type.as_str() {
+/// Returns the partitions that are assigned to the members of a group.
+///
+/// # Errors
+/// The coordinator does not respond, the group is gone, or the client may not describe it.
+pub async fn assigned(cluster: &mut Cluster, group: &ListedGroup) -> Result<Vec<TopicPartition>, ToolError> {
+    let ((_, members), _) = membership(cluster, group).await?;
+    Ok(members.into_iter().flat_map(|(_, partitions)| partitions).collect())
+}
+
+/// Returns the assignor and the members of a group, and its topology if it is a streams group.
+async fn membership(
+    cluster: &mut Cluster,
+    group: &ListedGroup,
+) -> Result<((String, Members), Vec<Subtopology>), ToolError> {
+    Ok(match group.r#type.as_str() {
         "classic" => (classic_members(cluster, &group.name).await?, Vec::new()),
         "consumer" => (consumer_members(cluster, &group.name).await?, Vec::new()),
         "share" => (share::members(cluster, &group.name).await?, Vec::new()),
         "streams" => streams::describe(cluster, &group.name).await?,
         // A newer broker may have further types.
         _ => Default::default(),
-    };
+    })
+}
+
+async fn describe_group(cluster: &mut Cluster, group: ListedGroup) -> Result<DescribedGroup, ToolError> {
+    let ((assignor, members), topology) = membership(cluster, &group).await?;
     let (offsets, total_lag) = match group.is_share() {
         true => start_offsets(cluster, &group.name, &members).await?,
         false => committed_offsets(cluster, &group.name, &members).await?,

@@ -36,6 +36,9 @@ pub struct AlterArgs {
     /// A configuration to reset to its default; may be repeated.
     #[arg(long, value_name = "KEY")]
     delete_config: Vec<String>,
+    /// Makes the change even if it removes records that a group has not read.
+    #[arg(long)]
+    force: bool,
     /// Only checks whether the topics could be altered.
     #[arg(long)]
     dry_run: bool,
@@ -61,16 +64,24 @@ pub async fn alter(cluster: &mut Cluster, args: &AlterArgs) -> Result<Report, To
     let mut outcomes: Outcomes = args.topics.iter().map(|topic| (topic.clone(), Ok(()))).collect_map();
     let has_configs = !args.config.is_empty() || !args.delete_config.is_empty();
     let mut forecast = Forecast::default();
-    let mut is_any_configured = false;
+    let mut shows_forecast = false;
     if has_configs {
         outcomes.extend(add_partitions(cluster, args.partitions, &succeeded(&outcomes), true).await?);
         let changes = config_changes(args, &succeeded(&outcomes));
         forecast = Forecast::of_configs(cluster, &changes).await;
-        let results = crate::apply::state::commands::alter_configs(cluster, &changes, args.dry_run).await?;
-        for ((topic, _), outcome) in changes.iter().zip(results) {
-            match outcome {
-                Ok(()) => is_any_configured = true,
-                Err(_) => forecast.forget_topic(&topic.name),
+        let (allowed, refused): (ConfigChanges, ConfigChanges) =
+            changes.into_iter().partition(|(topic, _)| args.force || forecast.check(topic).is_ok());
+        // Validate the refused changes too. If the cluster would not accept one, `--force` is the wrong advice.
+        let mut results = Vec::new();
+        for ((topic, _), validated) in refused.iter().zip(configs::alter_all(cluster, &refused, true).await?) {
+            results.push(validated.and(forecast.check(topic)));
+        }
+        results.extend(crate::apply::state::commands::alter_configs(cluster, &allowed, args.dry_run).await?);
+        for ((topic, _), outcome) in refused.iter().chain(&allowed).zip(results) {
+            if Forecast::is_shown(&outcome, args.dry_run) {
+                shows_forecast = true;
+            } else {
+                forecast.forget_topic(&topic.name);
             }
             outcomes.insert(topic.name.clone(), outcome);
         }
@@ -89,7 +100,7 @@ pub async fn alter(cluster: &mut Cluster, args: &AlterArgs) -> Result<Report, To
     outcomes.extend(added.into_iter().map(|(topic, outcome)| (topic, outcome.map_err(explain))));
     let mut changes = Changes::new(args.dry_run);
     outcomes.into_iter().for_each(|(topic, outcome)| changes.add(topic, outcome));
-    if is_any_configured {
+    if shows_forecast {
         changes.add_forecast(&forecast);
     }
     Ok(changes.report("altered"))

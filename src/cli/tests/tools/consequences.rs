@@ -62,6 +62,87 @@ async fn a_preview_counts_the_records_that_would_go() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_change_that_removes_unread_records_is_made_only_if_it_is_forced() {
+    let shell = start().await;
+    shell.write("bare.yaml", "topics: [{name: t}]\n...\n");
+    shell.write("short.yaml", "topics: [{name: new}, {name: t, configs: {retention.ms: 1h}}]\n");
+    let before = shell.ok("ottla export");
+    for line in [
+        "config set --topic t retention.ms=7",
+        "config set --topic t retention.ms=7 --dry-run",
+        "config set --topic t retention.bytes=0",
+        "config set --topic t cleanup.policy=compact",
+        "config unset --topic t retention.ms",
+        "config set --broker-defaults log.retention.bytes=0",
+        "config set --broker 1 log.cleanup.policy=compact",
+        "topic alter t -p 2 --config retention.ms=1d",
+        "topic alter t --delete-config retention.ms",
+        "apply short.yaml",
+        "apply bare.yaml --prune configs",
+    ] {
+        let (code, said) = shell.run(&format!("ottla {line}"));
+        assert!(code == 1 && said.contains("not all read by group slow; check the value"), "{line}: {said}");
+    }
+    shell.fails("ottla config set --topic t retention.ms=7 nonsense=1", "INVALID_CONFIG");
+    assert_eq!(shell.ok("ottla export"), before);
+
+    // These remove nothing now, or only what every group has read.
+    shell.ok("ottla config set --topic t retention.ms=10d retention.bytes=1GiB");
+    shell.ok("ottla group seek slow t --to-offset 60 && ottla config set --topic t retention.ms=1d --dry-run");
+
+    shell.ok("ottla group delete slow done");
+    shell.fails("ottla config set --topic t retention.ms=1d", "60 records, which no group has read");
+    for line in ["config unset --topic t retention.ms", "topic alter t --config retention.ms=1d", "apply short.yaml"] {
+        assert!(shell.ok(&format!("ottla {line} --force")).contains("removes 60 records"), "{line}");
+    }
+    shell.ok("ottla config set --topic t retention.ms=7 --force");
+    shell.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_needs_force_if_the_login_cannot_see_what_it_removes() {
+    let shell = Shell::start(&[
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("allow.everyone.if.no.acl.found", "true"),
+        ("offsets.topic.num.partitions", "1"),
+    ])
+    .await;
+    shell.ok("ottla topic create t empty --config retention.ms=1d && seq 5 | ottla produce t");
+    shell.ok("ottla group seek hidden t --to-earliest && ottla group seek done t --to-latest");
+    shell.ok("ottla acl add --allow-principal User:other --operation Read --group hidden");
+    shell.until("ottla config set --topic t retention.ms=0 --dry-run || true", |said| said.contains("not all groups"));
+    shell.ok("ottla acl add --allow-principal User:other --operation Describe --cluster");
+    shell.until("ottla config unset --topic t retention.ms --dry-run || true", |said| {
+        said.contains("not known how many")
+    });
+    shell.fails("ottla config set --topic t retention.ms=0", "not all groups can be listed");
+    shell.ok("ottla config unset --topic empty retention.ms && ottla config set --topic t retention.ms=1h");
+    shell.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_needs_force_if_it_reaches_a_topic_that_the_login_may_not_describe() {
+    let shell = Shell::start(&[
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("allow.everyone.if.no.acl.found", "true"),
+    ])
+    .await;
+    shell.ok("ottla topic create ledger && seq 5 | ottla produce ledger");
+    shell.ok("ottla acl add --allow-principal User:ANONYMOUS --operation AlterConfigs --topic ledger");
+    shell.until("ottla topic list", |said| !said.contains("ledger"));
+    for line in [
+        "config set --topic ledger retention.ms=7",
+        "topic alter ledger --config retention.ms=7",
+        "config set --broker-defaults log.retention.ms=7",
+    ] {
+        shell.fails(&format!("ottla {line}"), "it is not known how many records topic ledger would lose");
+    }
+    shell.ok("ottla config set --broker-defaults log.retention.ms=30d");
+    shell.ok("ottla config set --topic ledger retention.ms=60d");
+    shell.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_acl_or_a_quota_that_matches_nothing_gets_a_warning_and_such_a_denial_is_refused() {
     let shell = Shell::start(&[
         ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),

@@ -38,7 +38,7 @@ group list
 group describe readers
 group delete-offsets readers orders:0
 group delete readers absent
-config set --topic orders retention.ms=1000
+config set --topic orders retention.ms=1000 --force
 config list
 config get --topic orders --all
 config get --broker 1 --all

@@ -70,7 +70,12 @@ impl TopicUse {
                 "add space, or trim a larger topic; here, only deleting all records is sure to free enough: \
                  `ottla topic trim --all -- {topic}`"
             ),
-            None => format!("to delete enough old records, run {}", set(&format!("retention.bytes={limit}"))),
+            None => {
+                format!(
+                    "to delete enough old records, read or not, run {}",
+                    set(&format!("--force retention.bytes={limit}"))
+                )
+            }
         };
         Some(match &self.restriction {
             Some(Restriction::Rule(rule)) => {

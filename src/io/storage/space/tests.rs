@@ -108,7 +108,7 @@ fn the_remedy_fits_the_topic_and_frees_enough() {
     let replicas = [100, 10].map(|mib| ReplicaSize { size: mib * MIB, largest_segment: 8 * MIB });
     let mut topic = TopicUse { replicas: replicas.into(), ..TopicUse::default() };
     let remedy = |topic: &TopicUse, mib| topic.remedy(&"t".into(), mib * MIB).unwrap_or_default();
-    assert!(remedy(&topic, 30).ends_with(&format!(" retention.bytes={}`", 62 * MIB)));
+    assert!(remedy(&topic, 30).ends_with(&format!(" --force retention.bytes={}`", 62 * MIB)));
     assert!(remedy(&topic, 100).contains("trim --all"));
     assert_eq!(remedy(&topic, 111), "");
     topic.restriction = Some(Restriction::Rule("r".to_owned()));

@@ -33,10 +33,10 @@ async fn a_protected_copy_drops_deleted_keys_only_if_it_is_compacted() {
     let setup = "for t in t compacted; do ottla topic create $t -p 1 --config delete.retention.ms=1 \
                  --config segment.ms=1 --config min.cleanable.dirty.ratio=0 \
                  && printf 'gone:1\\nold:1\\n' | ottla produce $t -k :; done \
-                 && ottla topic alter compacted --config cleanup.policy=compact";
+                 && ottla topic alter compacted --force --config cleanup.policy=compact";
     let (source, here) = mirrored(setup, &[("log.cleaner.backoff.ms", "10")]).await;
     here.ok("ottla mirror describe m --wait && ottla rule set keep --topics '*' --protected && ottla mirror pause m");
-    source.ok("ottla topic alter t --config cleanup.policy=compact");
+    source.ok("ottla topic alter t --force --config cleanup.policy=compact");
     let keys_of = |topic: &str| KEYS.replace(" t ", &format!(" {topic} "));
     for topic in ["t", "compacted"] {
         source.ok(&format!("echo gone:- | ottla produce {topic} -k : --null-marker -"));
