@@ -14,7 +14,7 @@ use crate::dice::Draw;
 use crate::dns::Dns;
 use crate::full_disk;
 use crate::journal::Seconds;
-use crate::node::BROKER_PORT;
+use crate::node::{BROKER_PORT, metadata_dir};
 use crate::plan::{Crashes, INTERNAL_PARTITIONS, Shape, TOPIC};
 use crate::rare::Rare;
 use crate::roles;
@@ -500,8 +500,7 @@ impl Fault {
                 }));
             }
             Kind::FailingDisk => {
-                let [read_errors, write_errors, sync_errors] = [(); 3].map(|()| dice.pick(&[0.0, 0.02, 0.3]));
-                cluster.node(id).break_disk(DiskFaults { under, read_errors, write_errors, sync_errors, ..sound });
+                cluster.node(id).break_disk(failing_disk(&mut dice, dir, self.victim, sound));
                 return mend_disk(id);
             }
             Kind::FullDisk => return Some(full_disk::fill(cluster, &[id], dir, &mut dice)),
@@ -578,6 +577,20 @@ fn crash_in_second_stage(cluster: &mut Cluster, id: i32, crash: Crash, dice: &mu
         cluster.journal.tell("fault", format_args!("{crash:?} on node {id}"));
         cluster.node(id).crash(crash);
     }
+}
+
+/// Draws the errors of the disk with `dir`. Half of the time, only the syncs of one log fail. Otherwise some other call
+/// would nearly always fail first, and no sync would leave records in the page cache.
+fn failing_disk(dice: &mut Dice, dir: &str, victim: Victim, sound: DiskFaults) -> DiskFaults {
+    if dice.one_in(2) {
+        let log = match victim {
+            Victim::Leader(topic, index) | Victim::Follower(topic, index) => format!("{dir}/{topic}-{index}").into(),
+            _ => metadata_dir(),
+        };
+        return DiskFaults { under: Some(log), sync_errors: 1.0, ..sound };
+    }
+    let [read_errors, write_errors, sync_errors] = [(); 3].map(|()| dice.pick(&[0.0, 0.02, 0.3]));
+    DiskFaults { under: Some(dir.into()), read_errors, write_errors, sync_errors, ..sound }
 }
 
 /// Draws the delays of the disk with `dir`. They may be limited to the partition that the fault is aimed at.
