@@ -94,6 +94,24 @@ fn a_shutdown_loses_nothing() {
 }
 
 #[test]
+fn a_stopping_leader_does_not_acknowledge_alone_what_an_eligible_replica_lacks() {
+    let lab = start("", &[1, 2, 3]);
+    lab.create("other", 1, &[1, 2, 3], &[("min.insync.replicas", "1")]);
+    lab.stop(3);
+    lab.stop(2);
+    assert!(acknowledges_alone(&lab));
+    // Without a controller, the shutdown lasts for three seconds.
+    lab.node(4).kill();
+    lab.begin_stop(1);
+    lab.world.run_for(SECOND / 10);
+    let waiting = send_write(&lab);
+    assert_eq!(lab.write(1, "other", 0, 1), (0, 0), "no other replica of this topic can be elected");
+    lab.within(4 * SECOND, "broker 1 stops", || !lab.node(1).is_running());
+    lab.world.run_for(SECOND / 10);
+    assert_eq!(outcome(&waiting).unwrap().0, ErrorCode::NotLeaderOrFollower.code());
+}
+
+#[test]
 fn a_requested_election_loses_nothing() {
     let lab = start(LAGGING, &[2, 1, 3]);
     assert_loses_nothing(&lab, SECOND, || _ = lab.send(3, 2, &election()));

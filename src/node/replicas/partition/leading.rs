@@ -159,7 +159,8 @@ impl Partition {
         // lacks them can join the ISR, and could then be elected.
         let has_lease = !leader.has_followers() || self.has_lease();
         let expects_successor = self.expects_successor(&leader);
-        let is_safe = (has_lease && !expects_successor) || leader.is_replicated(end);
+        let is_replicated = leader.is_replicated(end) && !self.may_be_succeeded_from_outside(&leader);
+        let is_safe = (has_lease && !expects_successor) || is_replicated;
         // With acks=0 there is no response to hold back.
         let is_done = is_safe || acks == Acks::None;
         // A planned change does not wait for later writes with acks=0, or a steady stream of them could hold it up.
@@ -194,7 +195,8 @@ impl Partition {
 
     /// Returns the outcome of an append with acks=1 or acks=0 that needs no further sync. Returns `None` while an
     /// acks=1 append must wait. It waits if an in-sync follower lacks the records, and this broker either has no
-    /// lease (the voters' promise not to replace it early) or expects a successor.
+    /// lease (the voters' promise not to replace it early) or expects a successor. It also waits if that successor may
+    /// come from outside the ISR.
     pub(crate) fn acknowledged_alone(
         &self,
         end_offset: Offset,

@@ -29,6 +29,14 @@ impl Partition {
         may_end_reassignment || self.planned_change.is_announced.load(Relaxed) || self.brokers.shutdown.has_begun()
     }
 
+    /// Returns true if this broker is stopping, and a replica outside the ISR may lead next.
+    ///
+    /// For example, three brokers stop together, with `min.insync.replicas=2`. The last follower to leave the ISR stays
+    /// eligible to lead. If it starts again before this broker, it is elected, and lacks the later records.
+    pub(super) fn may_be_succeeded_from_outside(&self, leader: &Leader) -> bool {
+        self.brokers.shutdown.has_begun() && leader.isr().len() == 1 && leader.check_min_isr().is_err()
+    }
+
     /// Returns true if this broker leads, and a follower that could be elected lacks records that were acknowledged.
     pub(crate) fn successor_may_lack_records(&self) -> bool {
         let Role::Leader { leader, acknowledged_early, .. } = &*self.role.read() else { return false };
