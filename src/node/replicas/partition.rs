@@ -96,6 +96,10 @@ pub struct Partition {
     pub(crate) planned_change: successor::PlannedChange,
     /// True while a reassignment is moving the partition to a single replica.
     pub(crate) is_moving_to_one: AtomicBool,
+    /// True if a shutdown has ended the leadership of the partition's only replica. No other replica can replace its
+    /// records, so the appends that were waiting for a sync are still acknowledged after it. If they failed, a producer
+    /// without idempotence would store them a second time.
+    finishes_lone_syncs: AtomicBool,
     /// Held by a leader from the start of an append until the leader state knows of it. Otherwise an acks=1 append could
     /// be reported first, and take the high watermark past an earlier acks=all append that still needs its sync.
     appending: Mutex<()>,
@@ -166,6 +170,7 @@ impl Partition {
             is_being_added: AtomicBool::new(false),
             planned_change: successor::PlannedChange::default(),
             is_moving_to_one: AtomicBool::new(false),
+            finishes_lone_syncs: AtomicBool::new(false),
             appending: Mutex::default(),
             fetching: Mutex::default(),
             altering: Mutex::default(),
@@ -288,7 +293,10 @@ impl Partition {
         if self.syncs.are_pending() {
             return self.suspend();
         }
-        if let Role::Leader { leader_term, .. } = *role {
+        if let Role::Leader { ref leader, leader_term, .. } = *role {
+            let is_only_replica = !leader.lock().has_followers();
+            let finishes = is_only_replica && self.brokers.shutdown.has_begun() && self.log().config().syncs_alone;
+            self.finishes_lone_syncs.store(finishes, Ordering::Relaxed);
             *role = Role::Follower { last_term: leader_term };
             self.traffic.restart(host::clock::uptime());
             self.log().set_leading(false, host::clock::now());

@@ -126,6 +126,20 @@ fn a_retry_after_a_kill_waits_for_the_sync_that_its_original_lacks() {
 }
 
 #[test]
+fn a_shutdown_of_the_only_replica_fails_no_write_that_waits_for_its_sync() {
+    let lab = start(&[1]);
+    slow_syncs(&lab, 800);
+    let mut writes = Vec::new();
+    for _ in 0..20 {
+        writes.push(send(&lab, ALL, 30_000));
+        lab.world.run_for(SECOND / 50);
+    }
+    lab.begin_stop(1);
+    lab.world.run_for(3 * SECOND);
+    assert_eq!(Vec::from_iter(writes.iter().map(error_of)), [Some(0); 20]);
+}
+
+#[test]
 fn a_failed_sync_fails_its_writes() {
     let lab = start(&[1]);
     let under = Some(format!("{}/t-0", lab.dir_of("t", 0)).into());

@@ -5,6 +5,7 @@
 //! a change of the role that waited for it would suspend the replica, and so stop the acks=1 writes too.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use model::{ErrorCode, Offset};
 use replication::leader::{Leader, LoneSync};
@@ -51,7 +52,10 @@ impl Partition {
         if Arc::ptr_eq(&log, &flushed_log) {
             flushed?;
         }
-        let Role::Leader { leader, leader_term: current, .. } = &*role else { return Ok(()) };
+        let Role::Leader { leader, leader_term: current, .. } = &*role else {
+            // The leader state is gone, so it cannot ask for the sync of the appends that came during this one.
+            return if self.finishes_lone_syncs.load(Relaxed) { log.flush(log.end_offset()) } else { Ok(()) };
+        };
         if *current != leader_term {
             return Ok(());
         }
