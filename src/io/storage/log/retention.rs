@@ -14,6 +14,10 @@ use super::{Log, LogConfig, Search, StorageError, TierConfig, Writer};
 /// needed, because a repair rewrites some of them and so makes them look new.
 const AGE_SAMPLES: usize = 8;
 
+/// This many trimmed segments do not wait for the next check of retention. Each trim to the end of a log rolls a
+/// segment, so a client that trims after every record would otherwise pile up thousands.
+const MANY_TRIMMED_SEGMENTS: usize = 16;
+
 impl Log {
     /// Deletes the oldest segments according to `cleanup.policy`, `retention.bytes` and `retention.ms`
     /// (`deleteRetentionSizeBreachedSegments`, `deleteRetentionMsBreachedSegments`). Stops at the high watermark. Rolls
@@ -299,6 +303,11 @@ impl Log {
         let start = self.start_offset();
         let has_sealed = self.view.segments().get(1).is_some_and(|second| second.base <= start);
         (has_sealed || self.is_active_trimmed()) && !self.compaction.is_claimed()
+    }
+
+    /// Returns true if at least [`MANY_TRIMMED_SEGMENTS`] segments lie wholly below the log start offset.
+    pub(crate) fn has_many_trimmed_segments(&self) -> bool {
+        self.view.segments().get(MANY_TRIMMED_SEGMENTS).is_some_and(|next| next.base <= self.start_offset())
     }
 
     /// Returns true if the active segment has records, and all of them are below the log start offset.

@@ -123,23 +123,27 @@ impl LogManager {
                 |log, _| log.roll_to_free_space((log.size() / 16).max(MIN_ROLLED_BYTES), now),
             );
         }
+        // Skip compacted logs, because a compaction may be reading their segments. The cleaner enforces retention for
+        // those logs instead.
+        // A future log takes its start offset from the current log, and only deletes segments below that offset.
+        let retain = |log: &Log, is_future: bool| match () {
+            () if is_future => log.delete_before_start(now).map(drop),
+            () if log.config().compact => Ok(()),
+            () => log.enforce_retention(now).map(drop),
+        };
         if due(&mut schedule.retention, config.retention_check_ms) || is_urgent {
-            // Skip compacted logs, because a compaction may be reading their segments. The cleaner enforces retention
-            // for those logs instead.
-            // A future log takes its start offset from the current log, and only deletes segments below that offset.
-            self.for_each_log(dir, |log, is_future| match () {
-                () if is_future => log.delete_before_start(now).map(drop),
-                () if log.config().compact => Ok(()),
-                () => log.enforce_retention(now).map(drop),
-            });
+            self.for_each_log(dir, retain);
         }
         if dir.disk().has_urgent_retention.take() {
             let is_due = |log: &Log| log.is_retention_urgent() && !log.config().compact;
             self.for_logs(dir, is_due, |log, _| log.enforce_retention(now).map(drop));
         }
         self.store_starts(dir);
-        if is_low_on_space && (dir.disk().has_trimmed.take() || is_urgent) {
+        let has_trimmed = dir.disk().has_trimmed.take();
+        if is_low_on_space && (has_trimmed || is_urgent) {
             self.for_logs(dir, Log::has_trimmed_segments, |log, _| log.delete_trimmed(now));
+        } else if has_trimmed {
+            self.for_logs(dir, Log::has_many_trimmed_segments, retain);
         }
         if due(&mut schedule.flush, config.flush_check_ms) {
             self.for_each_log(dir, |log, _| log.flush_if_due(now).map(drop));
