@@ -205,13 +205,10 @@ impl Log {
         Err(self.fail(error))
     }
 
-    /// Stores the log start offset in the head file, if the log has no other replica and that file does not exist yet.
-    /// If the first segments are later missing, a startup can then tell a loss from a deliberate deletion, even after a
-    /// crash.
+    /// Stores the log start offset in the head file, if that file does not exist yet. If the first segments are later
+    /// missing, a startup can then tell a loss from a deliberate deletion. The leader epochs are not enough for that,
+    /// because a power cut can empty their file.
     pub(super) fn store_first_head(&self) {
-        if self.config.load().is_replicated {
-            return;
-        }
         let mut stored = self.head_file.lock();
         if host::fs::exists(self.partition_dir.path(head_file::HEAD_FILE)) {
             return;

@@ -64,7 +64,6 @@ impl Log {
         let has_unflushed = self.has_unflushed_segments();
         if has_unflushed {
             self.flush(self.view.end().base)?;
-            self.store_first_head();
         }
         Ok(has_unflushed)
     }
@@ -131,6 +130,10 @@ impl Log {
         let began = host::clock::monotonic();
         let synced = self.sync(&unsynced, &segments, log_end.base, &snapshots);
         self.disk.flushes.lock().add(host::clock::monotonic().duration_since(began));
+        let has_synced_sealed = synced.is_ok() && (rolls > 0 || from < log_end.base);
+        if has_synced_sealed {
+            self.store_first_head();
+        }
         let writer = self.writer.lock();
         if let Err(error) = synced {
             // If the log was closed meanwhile, do not report a disk failure: its files may have been deleted.

@@ -1,8 +1,8 @@
 //! The head file stores a log's [`Head`]: where the log starts, why, and which committed records it has lost.
 //!
 //! While the log is being reset (emptied to start over), the file also has the state to start over with. The file is
-//! created when the head first changes, when the log first deletes local segments that are in remote storage, or when a
-//! log without other replicas rolls. An example:
+//! created when the head first changes, when the log first deletes local segments that are in remote storage, or when it
+//! first syncs a sealed segment. An example:
 //!
 //! ```text
 //! start 300 trimmed                the log starts at 300, because the earlier records were deleted

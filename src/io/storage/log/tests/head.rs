@@ -193,6 +193,19 @@ fn the_only_copy_says_which_of_its_first_records_are_gone() {
 }
 
 #[test]
+fn a_replica_misses_its_first_segment_although_a_power_cut_has_emptied_its_epochs() {
+    let root = tempfile::tempdir().unwrap();
+    let log = nine_records(root.path());
+    log.flush(log.end_offset()).unwrap();
+    drop(log);
+    std::fs::remove_file(root.path().join(format!("t-0/{:020}.log", 0))).unwrap();
+    std::fs::write(root.path().join("t-0/leader-epoch-checkpoint"), "").unwrap();
+    let log = open(OpenOptions { recovery_point: Offset(9), ..killed_at(root.path(), 9) });
+    assert_eq!((log.start_offset(), log.end_offset()), (Offset(0), Offset(9)));
+    assert_eq!(Vec::from_iter(log.repair().holes().iter().map(|hole| hole.offsets.clone())), [Offset(0)..Offset(3)]);
+}
+
+#[test]
 fn a_leader_expires_a_part_of_a_segment_for_a_follower_without_space() {
     for is_by_size in [false, true] {
         let root = tempfile::tempdir().unwrap();
