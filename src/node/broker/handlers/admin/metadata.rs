@@ -10,6 +10,7 @@ use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse};
 use metadata::{Image, Partition, Topic};
 use model::acl::{AclOperation, ResourceType};
 use model::{ErrorCode, NodeId, TopicId, TopicName};
+use replicas::BrokerAddress;
 use requests::FileSlice;
 use requests::text::{ids, text, text_or_null, topic_name};
 use sorting::Collect as _;
@@ -242,8 +243,9 @@ impl Node {
     }
 
     fn broker_list(&self, context: &Context) -> Vec<MetadataResponseBroker> {
-        self.metadata
-            .alive_brokers(&context.session().listener)
+        let registered = self.metadata.registered_brokers(&context.session().listener);
+        let stopping = self.replicas.shutdown.has_begun().then_some(self.metadata.id());
+        listed_brokers(registered, stopping)
             .into_iter()
             .map(|broker| {
                 MetadataResponseBroker::default()
@@ -253,5 +255,39 @@ impl Node {
                     .with_rack(text_or_null(broker.rack))
             })
             .collect()
+    }
+}
+
+/// Returns the `registered` brokers that are not fenced. If there are none, and this broker is `stopping`, returns
+/// this broker. librdkafka forgets every broker that a response omits, so after an empty list it may not find a single
+/// node again when that has restarted.
+fn listed_brokers(mut registered: Vec<(BrokerAddress, bool)>, stopping: Option<NodeId>) -> Vec<BrokerAddress> {
+    let are_all_fenced = registered.iter().all(|(_, is_fenced)| *is_fenced);
+    if are_all_fenced {
+        registered.retain(|(broker, _)| Some(broker.node) == stopping);
+    } else {
+        registered.retain(|(_, is_fenced)| !is_fenced);
+    }
+    registered.into_iter().map(|(broker, _)| broker).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the ids that broker 1 lists, of the brokers 1 and 2.
+    fn listed(fenced: [bool; 2], is_stopping: bool) -> Vec<i32> {
+        let address = |id| BrokerAddress { node: NodeId(id), host: "localhost".into(), port: 9092, rack: None };
+        let registered = vec![(address(1), fenced[0]), (address(2), fenced[1])];
+        let brokers = listed_brokers(registered, is_stopping.then_some(NodeId(1)));
+        brokers.iter().map(|broker| broker.node.0).collect()
+    }
+
+    #[test]
+    fn the_last_broker_lists_itself_while_it_stops() {
+        assert_eq!(listed([true, true], true), [1]);
+        assert_eq!(listed([true, false], true), [2]);
+        assert_eq!(listed([true, true], false), [0; 0]);
+        assert_eq!(listed([false, false], false), [1, 2]);
     }
 }
