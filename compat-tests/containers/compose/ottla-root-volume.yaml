@@ -12,6 +12,8 @@ services:
   client:
     image: apache/kafka:4.3.1
     depends_on: { ottla: { condition: service_healthy } }
+    # Only root and the node's own user and group may look into the data directory.
+    user: "0"
     volumes: ["data:/data:ro"]
     entrypoint: [bash, -exc]
     command:
@@ -21,5 +23,6 @@ services:
           --from-beginning --max-messages 1 | grep -x hello
         ottla cluster id -b ottla:19092 | grep b3R0bGEtb24tdGhyZWUtMQ
         test "$$(stat -c %u /data/orders-0)" = 0
+        stat -c %a /data | grep '0$$'
 volumes:
   data:

@@ -8,6 +8,8 @@ services:
   client:
     image: apache/kafka:4.3.1
     depends_on: { ottla: { condition: service_healthy } }
+    # Only root and the node's own user and group may look into the data directory.
+    user: "0"
     volumes: ["data:/data:ro"]
     entrypoint: [bash, -exc]
     command:
@@ -20,5 +22,6 @@ services:
         wget -q -O - --header 'Content-Type: application/json' --post-data '{"schema": "\"string\""}' \
           http://ottla:8081/subjects/orders-value/versions | grep '"id":1'
         test "$$(stat -c %u /data/orders-0)" = 10001
+        stat -c %a /data | grep '0$$'
 volumes:
   data:
