@@ -64,11 +64,16 @@ impl Controller {
         };
         let mut draft = Draft::new(image);
         if state != next {
+            // This comes first, so that the elections below can tell a planned stop from a failure.
+            if matches!(next, BrokerState::ControlledShutdown(_)) && !broker.in_controlled_shutdown {
+                let (_, records) = draft.next_step();
+                records.push(BrokerRegistrationChangeRecord { in_controlled_shutdown: 1, ..change_of(broker) }.into());
+            }
             let (image, records) = draft.next_step();
             match next {
                 BrokerState::Fenced | BrokerState::ShutdownNow => self.write_fenced(image, broker, records),
                 BrokerState::Unfenced => self.write_unfenced(image, broker, records),
-                BrokerState::ControlledShutdown(_) => self.write_shutting_down(image, broker, records),
+                BrokerState::ControlledShutdown(_) => self.leave_isrs(image, id, records),
             }
         }
         if reports_failed_directory(image, &request) {
@@ -169,8 +174,7 @@ impl Controller {
     }
 
     pub(crate) fn write_fenced(&mut self, image: &Image, broker: &RegisterBrokerRecord, records: &mut Vec<Record>) {
-        let id = broker.broker_id;
-        self.update_leaders(image, BrokerChange::Removed(id), records, |partition| partition.isr.contains(&id));
+        self.leave_isrs(image, broker.broker_id, records);
         records.push(fencing_of(broker));
     }
 
@@ -180,11 +184,7 @@ impl Controller {
         self.update_leaders(image, BrokerChange::Added(broker.broker_id), records, leaderless);
     }
 
-    fn write_shutting_down(&mut self, image: &Image, broker: &RegisterBrokerRecord, records: &mut Vec<Record>) {
-        let id = broker.broker_id;
-        if !broker.in_controlled_shutdown {
-            records.push(BrokerRegistrationChangeRecord { in_controlled_shutdown: 1, ..change_of(broker) }.into());
-        }
+    fn leave_isrs(&mut self, image: &Image, id: NodeId, records: &mut Vec<Record>) {
         self.update_leaders(image, BrokerChange::Removed(id), records, |partition| partition.isr.contains(&id));
     }
 

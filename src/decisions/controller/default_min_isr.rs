@@ -72,6 +72,13 @@ pub(crate) fn is_automatic_topic_config(key: &str, value: &str) -> bool {
     key == MIN_ISR && value == TOPIC_MIN_ISR
 }
 
+/// Returns true if the topic inherits the cluster's automatic minimum of 2.
+pub(crate) fn has_automatic_minimum(image: &Image, topic: &Topic) -> bool {
+    let configs = image.config(&ConfigResource::topic(&topic.name));
+    let has_own = configs.is_some_and(|configs| configs.get(MIN_ISR).is_some());
+    !has_own && ClusterMinimum::of(image) == ClusterMinimum::Automatic
+}
+
 impl Controller {
     /// Adds the changes of minimums that the `records` of a decision call for. A second call adds nothing.
     pub(crate) fn adjust_min_isrs(&mut self, before: &Image, records: &mut Vec<Record>) {

@@ -36,6 +36,7 @@ mod features;
 mod handovers;
 mod invariants;
 mod isr;
+mod last_leader;
 mod liveness;
 mod message_budget;
 mod mirrors;

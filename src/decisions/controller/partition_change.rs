@@ -9,11 +9,11 @@ use metadata::{Image, MetadataVersion, Partition};
 use model::{DirectoryId, NodeId, PartitionIndex, TopicId};
 use sorting::Collect as _;
 
-use crate::invariants;
 use crate::placement::default_directory;
 use crate::reassignment::completed;
 use crate::recovery::compares_logs;
 use crate::sessions::BrokerSessions;
+use crate::{invariants, last_leader};
 
 /// In the record's leader field, this value means that the leader and the leader epoch stay the same
 /// (`NO_LEADER_CHANGE`).
@@ -206,8 +206,8 @@ impl<'a> PartitionChange<'a> {
 
     fn elect(&self, topic: TopicId, elr: &[NodeId]) -> Elected {
         let old = self.partition;
-        let is_electable =
-            |id: &NodeId| (self.isr.contains(id) || (self.isr.is_empty() && elr.contains(id))) && self.may_lead(*id);
+        let candidates = self.candidates(topic, elr);
+        let is_electable = |id: &NodeId| candidates.contains(id) && self.may_lead(*id);
         let clean = |leader| Elected { leader, unclean: false };
         let is_reached = |id: &NodeId| !self.sessions.is_some_and(|it| it.awaits_peers(self.image, *id));
         let has_room = |id: &NodeId| self.sessions.is_none_or(|it| it.has_room(self.image, topic, old, *id));
@@ -254,6 +254,20 @@ impl<'a> PartitionChange<'a> {
         match self.replicas.iter().find(|id| self.may_lead(**id)) {
             Some(leader) if self.election == Election::Unclean => Elected { leader: *leader, unclean: true },
             _ => clean(NodeId::NONE),
+        }
+    }
+
+    /// Returns the replicas that can be elected cleanly if they run.
+    fn candidates<'b>(&'b self, topic: TopicId, elr: &'b [NodeId]) -> &'b [NodeId] {
+        if !self.isr.is_empty() {
+            return &self.isr;
+        }
+        if matches!(self.election, Election::Unclean | Election::Chosen { .. }) {
+            return elr;
+        }
+        match last_leader::awaited(self.image, self.sessions, (topic, self.partition), elr) {
+            Some(last) => std::slice::from_ref(last),
+            None => elr,
         }
     }
 

@@ -47,7 +47,7 @@ use crate::brokers::check_epoch;
 use crate::partition_change::{Election, PartitionChange, is_replica_online};
 use crate::sessions::Elapsed;
 use crate::topics::MAX_RECORDS;
-use crate::{BrokerReport, Controller, Decision, Reply};
+use crate::{BrokerReport, Controller, Decision, Reply, last_leader};
 
 type Key = (TopicId, PartitionIndex);
 
@@ -122,7 +122,10 @@ impl Reports {
         let best = evidence.log_of(leader)?;
         let covers_reported_commits = covers_all || evidence.covers_last_leader(best);
         let is_complete = covers_reported_commits && !evidence.may_find_lost_end(best);
-        let case = Case::of(&evidence, is_complete);
+        let mut case = Case::of(&evidence, is_complete);
+        if case == Case::Proven && last_leader::awaited(image, None, (key.0, partition), &partition.elr).is_some() {
+            case = Case::EligibleIsDown;
+        }
         Some(Choice {
             leader,
             case,

@@ -15,6 +15,7 @@ mod golden;
 mod handovers;
 mod isr;
 mod kit;
+mod last_leader;
 mod message_budget;
 mod mirrors;
 mod missing_replicas;

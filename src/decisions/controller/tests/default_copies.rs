@@ -10,7 +10,7 @@ use crate::configs::{cluster_default, cluster_default_record};
 use crate::*;
 
 /// Returns a cluster without brokers, as this release founds it with so many voters and nothing in their files.
-fn founded(voters: usize) -> Script {
+pub(super) fn founded(voters: usize) -> Script {
     let mut records = [default_features(), first_min_isr_records(true, None)].concat();
     records.extend(await_brokers_record(voters, model::Timestamp(0)));
     let mut script = empty();
@@ -38,7 +38,7 @@ fn settled() -> Script {
 }
 
 /// Hands the cluster to a new controller with these lines in its file, after another one has written `records`.
-fn fail_over(script: &mut Script, file: &str, records: &[Record]) {
+pub(super) fn fail_over(script: &mut Script, file: &str, records: &[Record]) {
     let mut image = script.shard.latest().clone();
     records.iter().for_each(|record| image.replay(record));
     script.shard = machine::Shard::resume(machine_with(file), image, script.shard.next_offset());
@@ -53,7 +53,7 @@ fn own_minimum<'a>(script: &'a Script, topic: &str) -> Option<&'a str> {
 }
 
 /// Sets or deletes the minimum of a topic, or that of the cluster if `topic` is empty.
-fn set_minimum(script: &mut Script, topic: &str, value: Option<&str>) {
+pub(super) fn set_minimum(script: &mut Script, topic: &str, value: Option<&str>) {
     let kind = if topic.is_empty() { ResourceType::BROKER } else { ResourceType::TOPIC };
     send(script, "", alter(kind.0, topic, &[(MIN_ISR, i8::from(value.is_none()), value)]));
 }

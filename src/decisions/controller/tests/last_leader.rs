@@ -1,0 +1,139 @@
+//! Under the automatic minimum ISR, a partition waits for the leader that has stopped last.
+
+use metadata::records::BrokerFeature;
+use model::{LeaderEpoch, LogSummary, NodeId, Offset};
+
+use super::default_copies::{fail_over, founded, set_minimum};
+use super::kit::*;
+use super::recovery::{report_log, restart};
+use crate::*;
+
+fn start(script: &mut Script, broker: i32) {
+    restart(script, broker, 100 + broker as u8, true);
+    send_heartbeat(script, broker);
+}
+
+fn stop(script: &mut Script, broker: i32) {
+    for _ in 0..2 {
+        let request = BrokerHeartbeat { want_shut_down: true, ..heartbeat(script, broker) };
+        send(script, "", Event::BrokerHeartbeat(request));
+    }
+    pass_time(script);
+}
+
+/// Lets the sessions of the stopped brokers end, and the wait of a comparison too.
+fn pass_time(script: &mut Script) {
+    let image = script.shard.latest();
+    let running = Vec::from_iter((1..=3).filter(|id| image.is_active(NodeId(*id))));
+    pass_seconds(script, 20, &running);
+}
+
+fn leader(script: &Script, topic: &str) -> i32 {
+    partition(script.shard.latest(), topic, 0).leader.0
+}
+
+/// Returns a new cluster of three brokers, which has the automatic minimum of 2.
+fn new_cluster() -> Script {
+    let mut script = founded(1);
+    for broker in 1..=3 {
+        let mut request = registration(broker);
+        request.features.push(BrokerFeature { name: REPORTS_FEATURE.into(), ..Default::default() });
+        send(&mut script, "", Event::RegisterBroker(request));
+        send_heartbeat(&mut script, broker);
+    }
+    script
+}
+
+/// Brokers 3 and 2 have stopped. Broker 1 leads `t` and `__consumer_offsets` alone, and broker 2 is eligible.
+fn with_a_lone_leader() -> Script {
+    let mut script = new_cluster();
+    let topics = vec![assigned("t", 1, &[(0, &[1, 2, 3])]), assigned("__consumer_offsets", 2, &[(0, &[1, 2, 3])])];
+    send(&mut script, "", create(topics));
+    stop(&mut script, 3);
+    stop(&mut script, 2);
+    assert_eq!(partition(script.shard.latest(), "t", 0).elr, [NodeId(2)]);
+    script
+}
+
+/// Brokers 2 and 3 report intact logs, until the comparison has waited long enough.
+fn compare_logs(script: &mut Script) {
+    let epochs = vec![(LeaderEpoch(0), Offset(0))];
+    let log = LogSummary { end: Offset(5), epochs, intact_min_isr: Some(2), ..LogSummary::default() };
+    for _ in 0..2 {
+        pass_time(script);
+        report_log(script, 2, log.clone());
+        report_log(script, 3, log.clone());
+    }
+}
+
+fn after_all_have_stopped_and_two_have_returned() -> Script {
+    let mut script = with_a_lone_leader();
+    stop(&mut script, 1);
+    start(&mut script, 2);
+    start(&mut script, 3);
+    compare_logs(&mut script);
+    script
+}
+
+#[test]
+fn the_leader_that_stopped_last_leads_again() {
+    let script = &mut after_all_have_stopped_and_two_have_returned();
+    assert_eq!((leader(script, "t"), leader(script, "__consumer_offsets")), (-1, 2));
+    start(script, 1);
+    assert_eq!(leader(script, "t"), 1);
+}
+
+#[test]
+fn an_operator_can_end_the_wait() {
+    let script = &mut after_all_have_stopped_and_two_have_returned();
+    send(script, "", Event::ElectLeaders(ElectLeaders { kind: ElectionKind::Unclean, partitions: None }));
+    assert_eq!(leader(script, "t"), 2);
+}
+
+#[test]
+fn a_leader_that_stopped_without_a_quorum_is_awaited() {
+    let script = &mut with_a_lone_leader();
+    fail_over(script, "", &[]);
+    pass_seconds(script, 20, &[]);
+    start(script, 2);
+    assert_eq!((leader(script, "t"), leader(script, "__consumer_offsets")), (-1, 2));
+}
+
+#[test]
+fn a_running_eligible_replica_replaces_a_leader_that_crashes_but_none_that_stops() {
+    for (crashes, expected) in [(true, 2), (false, -1)] {
+        let script = &mut with_a_lone_leader();
+        start(script, 2);
+        if crashes {
+            fence(script, 1)
+        } else {
+            stop(script, 1)
+        }
+        assert_eq!(leader(script, "t"), expected);
+    }
+}
+
+#[test]
+fn a_minimum_that_somebody_has_set_has_the_elections_of_kafka() {
+    for owner in ["", "t"] {
+        let script = &mut with_a_lone_leader();
+        set_minimum(script, owner, Some("2"));
+        stop(script, 1);
+        start(script, 2);
+        assert_eq!(leader(script, "t"), 2, "{owner:?}");
+    }
+}
+
+#[test]
+fn a_leader_is_not_awaited_after_a_crash_of_all() {
+    let script = &mut new_cluster();
+    send(script, "", create(vec![assigned("t", 1, &[(0, &[1, 2, 3])])]));
+    (1..=3).rev().for_each(|broker| fence(script, broker));
+    pass_time(script);
+    for broker in [2, 3] {
+        restart(script, broker, 100 + broker as u8, false);
+        send_heartbeat(script, broker);
+    }
+    compare_logs(script);
+    assert_eq!(leader(script, "t"), 2);
+}
