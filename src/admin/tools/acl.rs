@@ -269,8 +269,6 @@ async fn remove(cluster: &mut Cluster, args: &FilterArgs, is_dry_run: bool) -> R
         outcome.clone()?;
     }
     removed.order_by(|(a, _), (b, _)| a.cmp(b));
-    let gone = Vec::from_iter(removed.iter().filter(|(_, result)| result.is_ok()).map(|(acl, _)| acl));
-    crate::apply::state::commands::record_removed_acls(cluster, &gone).await;
     for (acl, result) in removed {
         changes.add(describe(&acl), result);
     }

@@ -2,8 +2,9 @@
 //!
 //! The command compares the [`File`] with the cluster, and makes a [`plan`] of steps. It checks all steps before it
 //! carries out the first. Two options take entries out of the file before the comparison: `--fit` removes what a small
-//! test cluster does not support ([`fit`]), and `--state` removes the values that were not edited ([`state`]).
+//! test cluster does not support ([`fit`]), and `--at-start` what a starting node must leave alone ([`at_start`]).
 
+mod at_start;
 mod batches;
 mod current;
 pub mod export;
@@ -16,7 +17,6 @@ mod preview;
 mod prune;
 mod rules;
 mod sources;
-pub mod state;
 mod step;
 mod yaml;
 
@@ -31,11 +31,12 @@ use crate::error::ToolError;
 use crate::interruption;
 use crate::options::{Options, Run};
 use crate::report::{Report, note};
+use at_start::AtStart;
 use file::File;
 use outcome::{Outcome, Summary};
+use plan::Planned;
 use preview::Preview;
 use prune::Prune;
-use state::store::Store;
 
 /// How long to wait for the brokers to show the changes.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -60,15 +61,9 @@ pub struct ApplyArgs {
     /// and schema validation if the cluster lacks them.
     #[arg(long, conflicts_with = "prune")]
     fit: bool,
-    /// Records the applied values in this state file, so that later runs apply only what was edited since.
-    ///
-    /// A value that someone has changed in the cluster by other means is then left alone.
-    #[arg(long, value_name = "FILE", conflicts_with = "prune")]
-    state: Option<PathBuf>,
-    /// With --state: also records the applied values in the cluster, so that an edit is applied only once, even if
-    /// several machines run the command.
-    #[arg(long, requires = "state")]
-    shared_state: bool,
+    /// Internal: what a node that starts with OTTLA_APPLY asks for.
+    #[arg(long, hide = true, conflicts_with_all = ["prune", "dry_run"])]
+    at_start: Option<AtStart>,
 }
 
 impl Run for ApplyArgs {
@@ -83,18 +78,20 @@ impl Run for ApplyArgs {
             summary.warnings.extend(fit::fit(&mut cluster, &mut file).await?);
         }
         check_cluster_id(&mut cluster, &file).await?;
-        let mut store = None;
-        if let Some(path) = &self.state {
-            let mut read = Store::read(&mut cluster, &file, path, self.shared_state).await?;
-            summary.warnings.extend(read.keep_only_edits(&mut cluster, &mut file).await?);
-            store = Some(read);
+        if self.at_start == Some(AtStart::Compare) {
+            if plan::plan(&mut cluster, &file, &self.prune).await?.is_empty() {
+                return Ok(summary.report(&[]));
+            }
+            return Err(ToolError::Usage("the cluster differs from the file".to_owned()));
         }
-        let outcomes = self.apply(&mut cluster, &file, &mut summary).await?;
+        let outcomes = self.apply(&mut cluster, &mut file, &mut summary).await?;
         if self.dry_run {
             return Ok(summary.report(&outcomes));
         }
-        state::store::record(&mut cluster, store, &file, &outcomes).await;
         if outcomes.iter().all(Outcome::is_done) {
+            if let Some(at_start) = self.at_start {
+                at_start.finish(&mut cluster).await?;
+            }
             let limit = SETTLE_TIMEOUT.min(cluster.patience.timeout());
             if !outcomes.is_empty() && host::task::timeout(limit, self.settle(&mut cluster, &file)).await.is_err() {
                 note("warning: the changes are made, but not every broker shows them yet");
@@ -119,13 +116,13 @@ impl ApplyArgs {
     async fn apply(
         &self,
         cluster: &mut Cluster,
-        file: &File,
+        file: &mut File,
         summary: &mut Summary,
     ) -> Result<Vec<Outcome>, ToolError> {
         let retries = cluster.patience.start_retries();
         let mut outcomes = Vec::<Outcome>::new();
         loop {
-            let mut steps = match plan::plan(cluster, file, &self.prune).await {
+            let mut steps = match self.plan(cluster, file).await {
                 Ok(steps) => steps,
                 Err(error) if outcomes.iter().any(Outcome::is_done) => {
                     error.print(false);
@@ -163,6 +160,14 @@ impl ApplyArgs {
                 return Ok(outcomes);
             }
         }
+    }
+
+    async fn plan(&self, cluster: &mut Cluster, file: &mut File) -> Result<Vec<Planned>, ToolError> {
+        let Some(at_start) = self.at_start else { return plan::plan(cluster, file, &self.prune).await };
+        at_start.narrow(cluster, file).await?;
+        let mut steps = plan::plan(cluster, file, &self.prune).await?;
+        at_start.prepare(cluster, &mut steps).await?;
+        Ok(steps)
     }
 
     /// Waits until each broker shows the changes, so that the next command can rely on them. A broker that cannot be

@@ -14,7 +14,6 @@ use model::ErrorCode;
 use serde::Serialize;
 use sorting::{Collect as _, Order as _};
 
-use crate::apply::state::commands;
 use crate::changes::Changes;
 use crate::consequences::Forecast;
 use crate::error::{self, ToolError};
@@ -344,8 +343,7 @@ async fn change_one(
             return Err(ToolError::Usage(format!("{} is not set", missing.join(", "))));
         }
     }
-    let results = commands::alter_configs(cluster, &vec![(resource.clone(), changes.to_vec())], is_dry_run).await?;
-    results.into_iter().collect()
+    alter(cluster, resource, changes, is_dry_run).await
 }
 
 /// Returns true if the value is set on the resource itself, rather than inherited.

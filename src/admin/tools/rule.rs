@@ -251,7 +251,7 @@ pub async fn stored(cluster: &mut Cluster) -> Result<BTreeMap<String, String>, T
 }
 
 /// Returns true if the active controller would enforce a rule, which Apache Kafka does not.
-pub async fn is_enforced(cluster: &mut Cluster, name: &str) -> Result<bool, ToolError> {
+async fn is_enforced(cluster: &mut Cluster, name: &str) -> Result<bool, ToolError> {
     // Try an invalid rule, one without topics, in a dry run. Only a controller that knows rules refuses it.
     let invalid = (format!("{RULE_PREFIX}{name}"), Some("topics=".to_owned()));
     match configs::alter(cluster, &Resource::broker_defaults(), &[invalid], true).await {

@@ -54,11 +54,12 @@ pub(crate) fn why_withheld(file: &Settings, name: &str, value: &str) -> Option<&
     (strictness(value) < strictness(least)).then_some("it asks less of clients than the node's configuration file")
 }
 
-/// The prefix of the keys in which `ottla apply --shared-state` keeps its state.
+/// The prefix of the hidden broker defaults that belong to `OTTLA_APPLY`. Besides [`APPLIED_INCOMPLETE`], a cluster may
+/// have the history that Ottla 0.6.0 keeps there. That history must stay as it is, because nodes of 0.6.0 read it.
 pub const APPLIED_PREFIX: &str = "ottla.applied.";
-/// The text with which the state of `ottla apply` (see [`APPLIED_PREFIX`]) begins if the command has only been run by
-/// hand. The state begins differently once a node has applied a file at startup (`OTTLA_APPLY`).
-pub const APPLIED_ONLY_BY_HAND: &str = r#"{"versions":[]"#;
+/// Exists while a new cluster gets the whole file of `OTTLA_APPLY`, so that the next start can complete an application
+/// that was interrupted. The value is the time of the latest attempt.
+pub const APPLIED_INCOMPLETE: &str = "ottla.applied.incomplete";
 
 /// Warns of a dynamic broker config named `ottla.*` that is accepted, but has no effect.
 pub fn own_key_warning(name: &str) -> Option<String> {

@@ -50,7 +50,7 @@ pub use describe::{
     ConfigSource, DescribedConfig, Resource, Synonym, describe, describe_new_topic, is_list, is_secret_broker_config,
 };
 pub use dynamic::{
-    APPLIED_ONLY_BY_HAND, APPLIED_PREFIX, Login, MIN_FREE, MIN_FREE_CONFIRMED, decides_logins, is_dormant_in_kafka,
+    APPLIED_INCOMPLETE, APPLIED_PREFIX, Login, MIN_FREE, MIN_FREE_CONFIRMED, decides_logins, is_dormant_in_kafka,
     own_key_warning, read_only_login,
 };
 pub use effect::{Effect, without_effect};

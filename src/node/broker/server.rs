@@ -8,6 +8,7 @@ mod dynamic_config;
 mod housekeeping;
 mod listeners;
 mod memory;
+mod new_cluster;
 pub(crate) mod publisher;
 pub(crate) mod recovery;
 mod service;
@@ -359,12 +360,9 @@ impl Running {
         Arc::new(move || mirroring::Definition::names(&metadata.published().image).next().is_some())
     }
 
-    /// Returns true if some node has applied a file with OTTLA_APPLY.
-    pub fn has_applied_file(&self) -> bool {
-        let Some(broker) = &self.broker else { return false };
-        let node = broker.node.config();
-        let first_part = node.layers().cluster.get(&format!("{}0", config::APPLIED_PREFIX));
-        first_part.is_some_and(|text| !text.starts_with(config::APPLIED_ONLY_BY_HAND))
+    /// Returns true if the cluster was new when this broker opened its listeners.
+    pub fn found_new_cluster(&self) -> bool {
+        self.broker.as_ref().is_some_and(|broker| broker.found_new_cluster)
     }
 
     /// Returns a function that tells whether this node knows of an active controller.

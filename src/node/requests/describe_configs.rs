@@ -74,14 +74,6 @@ pub async fn describe(
 
 fn check_rights(rights: &Authorization, resource: &DescribeConfigsResource) -> Result<(), ConfigError> {
     let kind = ResourceType(resource.resource_type);
-    // If the request asks only for the configs in which `ottla apply` stores its state, do not log a denial as a
-    // missing right. Every run of `ottla apply` asks for them, and the command also works without them.
-    let keys = resource.configuration_keys.as_deref().unwrap_or_default();
-    let is_apply_state = !keys.is_empty() && keys.iter().all(|key| key.starts_with(config::APPLIED_PREFIX));
-    if kind == ResourceType::BROKER && is_apply_state && !rights.cluster_or_resource(AclOperation::DescribeConfigs) {
-        let message = "Cluster authorization failed.".to_owned();
-        return Err(ConfigError(ErrorCode::ClusterAuthorizationFailed, Some(message)));
-    }
     let checked = rights.check_configs(AclOperation::DescribeConfigs, kind, &resource.resource_name);
     checked.map_err(|error| ConfigError(error.code, error.message))
 }

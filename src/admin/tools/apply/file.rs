@@ -62,6 +62,8 @@ pub struct File {
     /// The limits of each entity.
     pub quotas: BTreeMap<Entity, (Place, BTreeMap<String, f64>)>,
     pub rules: BTreeMap<String, (Place, TopicRule)>,
+    /// True if the files are applied to a new cluster, which has no old records to lose.
+    pub is_for_new_cluster: bool,
     /// The number of files.
     pub count: usize,
     /// The file that is being read.

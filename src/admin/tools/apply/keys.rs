@@ -13,28 +13,6 @@ pub fn retention_with_default(name: &str) -> Option<&'static str> {
     RETENTION.into_iter().find(|key| config::topic_synonyms(key).iter().any(|(synonym, _)| *synonym == name))
 }
 
-/// Returns true if a key of a topic, or a default of the brokers, decides which records are deleted.
-pub fn decides_retention(name: &str) -> bool {
-    RETENTION.contains(&name) || retention_with_default(name).is_some() || name == "remote.storage.enable"
-}
-
-/// Returns true if a new value may lower one of the limits in [`RETENTION`]. Callers need this check in addition to
-/// their forecast of the records that a change would delete. That forecast misses changes of the compaction settings,
-/// and of limits that do not apply to any topic yet.
-pub fn may_lower_limit(name: &str, old: Option<&str>, new: &str) -> bool {
-    // A negative number means that there is no limit.
-    let Ok(new) = new.trim().parse::<u64>() else { return false };
-    match old {
-        Some(old) => new < old.trim().parse().unwrap_or(u64::MAX),
-        None => matches!(retention_with_default(name).unwrap_or(name), "delete.retention.ms" | "min.compaction.lag.ms"),
-    }
-}
-
-pub fn lowers_min_isr(name: &str, old: Option<&str>, new: &str) -> bool {
-    let number = |text: &str| text.trim().parse::<i64>().ok();
-    name == "min.insync.replicas" && old.and_then(number) > number(new)
-}
-
 /// Returns the declaration of a key, which may have the prefix of a listener and of a SASL mechanism.
 pub fn declared(resource: &Resource, name: &str) -> Option<&'static Key> {
     let of_broker = |name: &str| config::key(Scope::Broker, name).or(config::own_keys().find(|key| key.name == name));

@@ -34,7 +34,7 @@ pub struct Applied {
     /// The records that the changes remove, for each topic that is deleted or will retain less data.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     removals: Vec<Removal>,
-    /// Other consequences that may be unexpected, and what `--fit` and `--state` have left out.
+    /// Other consequences that may be unexpected, and what `--fit` has left out.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
 }
@@ -59,7 +59,7 @@ struct AppliedChange {
 #[derive(Clone, Copy, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
-pub enum ChangeAction {
+enum ChangeAction {
     Create,
     Update,
     Delete,
@@ -104,7 +104,7 @@ impl Outcome {
 }
 
 /// Returns what a step does, the name of its entry, and its values.
-pub fn describe(step: &Step) -> (ChangeAction, String, Vec<Difference>) {
+fn describe(step: &Step) -> (ChangeAction, String, Vec<Difference>) {
     use ChangeAction::{Create, Delete, Update};
     match step {
         Step::CreateTopic { name, partitions, replication_factor, configs } => {

@@ -58,6 +58,7 @@ pub async fn plan(cluster: &mut Cluster, file: &File, prune: &Prune) -> Result<V
 /// the old and the new settings keep.
 ///
 /// Fails if one of these topics is to inherit a default that changes, because then both orders lead to such a mix.
+/// That does not matter in a new cluster.
 fn before_defaults(file: &File, steps: &[Planned]) -> Result<BTreeSet<Resource>, ToolError> {
     let (mut defaults, mut topics) = (Vec::new(), BTreeSet::new());
     for (step, _) in steps {
@@ -72,7 +73,9 @@ fn before_defaults(file: &File, steps: &[Planned]) -> Result<BTreeSet<Resource>,
     }
     for topic in &topics {
         let declared = &file.resources[topic];
-        if let Some(key) = defaults.iter().find(|key| !declared.configs.contains_key(**key)) {
+        if let Some(key) = defaults.iter().find(|key| !declared.configs.contains_key(**key))
+            && !file.is_for_new_cluster
+        {
             let remedy = format!("give the topic its own {key} for this run");
             let reason =
                 format!("the retention of {topic} and its default both change, which may delete records in between");

@@ -61,7 +61,7 @@ fn optional<T: FromStr>(entry: &Node, key: &str, expected: &str) -> Result<Optio
 }
 
 /// Returns true if a stored text means this rule.
-pub fn is_same(stored: Option<&String>, rule: &TopicRule) -> bool {
+fn is_same(stored: Option<&String>, rule: &TopicRule) -> bool {
     stored.is_some_and(|text| TopicRule::parse(text).as_ref() == Ok(rule))
 }
 

@@ -45,7 +45,7 @@ pub struct UnreadRecords {
 
 impl Removal {
     /// Returns true unless it is known that no record is removed.
-    pub fn may_lose_records(&self) -> bool {
+    fn may_lose_records(&self) -> bool {
         self.records != Some(0)
     }
 

@@ -76,7 +76,7 @@ pub async fn alter(cluster: &mut Cluster, args: &AlterArgs) -> Result<Report, To
         for ((topic, _), validated) in refused.iter().zip(configs::alter_all(cluster, &refused, true).await?) {
             results.push(validated.and(forecast.check(topic)));
         }
-        results.extend(crate::apply::state::commands::alter_configs(cluster, &allowed, args.dry_run).await?);
+        results.extend(configs::alter_all(cluster, &allowed, args.dry_run).await?);
         for ((topic, _), outcome) in refused.iter().chain(&allowed).zip(results) {
             if Forecast::is_shown(&outcome, args.dry_run) {
                 shows_forecast = true;

@@ -1,8 +1,8 @@
-//! `ottla apply` with several files, teams and clusters, and at the start of a node.
+//! `ottla apply` with several files, teams and clusters.
 
 use super::shell::Shell;
 
-const ACLS: [(&str, &str); 2] = [
+pub const ACLS: [(&str, &str); 2] = [
     ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
     ("super.users", "User:ANONYMOUS"),
 ];
@@ -62,110 +62,11 @@ async fn rules_are_pruned_only_on_request_and_previews_follow_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restart_applies_only_the_edits_of_its_file() {
-    let shell = Shell::start(&[ACLS[0], ACLS[1], ("log.initial.task.delay.ms", "3600000")]).await;
-    let write = |configs: &str| {
-        let acls = "acls: [{principal: User:a, topic: t, allow: Read}]";
-        shell.write("f.yaml", &format!("topics: [{{name: t, partitions: 2, configs: {{{configs}}}}}]\n{acls}\n"));
-    };
-    write("retention.ms: 1d");
-    assert!(shell.ok("ottla apply f.yaml --state state --dry-run && test ! -e state").contains("2 changes"));
-    shell.ok("ottla apply f.yaml --state state");
-    shell.ok("ottla topic alter t -p 3 --config retention.ms=30d && ottla acl remove --topic t");
-    shell.until("ottla acl list", |it| !it.contains("User:a"));
-
-    write("retention.ms: 1d, segment.ms: 1h");
-    let said = shell.ok("ottla apply f.yaml --state state");
-    for expected in
-        ["segment.ms: (not set) ->", "1 change made", "partitions stays 3", "ms stays 2592000000", "stays removed"]
-    {
-        assert!(said.contains(expected), "{expected}: {said}");
-    }
-    // A node with a new disk does not know which of the two values is the newer.
-    let said = shell.ok("ottla apply f.yaml --state lost");
-    assert!(said.contains("ms stays 2592000000") && said.contains("could delete records"), "{said}");
-
-    write("retention.ms: 2d, segment.ms: 1h");
-    assert!(shell.ok("ottla apply f.yaml --state state").contains("could delete records"));
-    let said = shell.ok("sed 's/partitions: 2/partitions: 3/' f.yaml | ottla apply -");
-    assert!(said.contains("retention.ms: 2592000000 -> 172800000"));
-    write("retention.ms: 1h");
-    assert!(shell.ok("ottla apply f.yaml --state state").contains("retention.ms: 172800000 -> 3600000"));
-    write("retention.ms: 2d");
-    shell.ok("ottla topic delete t");
-    shell.until("ottla apply f.yaml --state state", |it| it.contains("+ topic t"));
-    shell.ok("ottla topic delete t && ottla topic create t -p 2");
-    assert!(shell.ok("ottla apply f.yaml --state state").contains("retention.ms: (not set) -> 172800000"));
-
-    shell.ok("ottla topic alter t --config min.insync.replicas=2 && ottla rule set r --topics t --protected");
-    let weaker =
-        "topics: [{name: t, configs: {min.insync.replicas: 1}}]\nrules: [{name: r, topics: t, max_partitions: 9}]\n";
-    shell.write("weaker.yaml", weaker);
-    let said = shell.ok("ottla apply weaker.yaml --state new");
-    assert!(said.contains("min.insync.replicas stays 2") && said.contains("rule r stays"), "{said}");
-    shell.running.stop().await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_start_repeats_nothing_that_was_applied_by_hand() {
-    const START: &str = "ottla apply f.yaml --state state --shared-state";
-    let shell = Shell::start(&ACLS).await;
-    let write = |retention: &str, user: &str| {
-        let acls = format!("acls: [{{principal: User:{user}, topic: t, allow: Read}}]");
-        shell.write("f.yaml", &format!("topics: [{{name: t, configs: {{retention.ms: {retention}}}}}]\n{acls}\n...\n"));
-    };
-    write("7d", "a");
-    shell.ok("ottla apply f.yaml && ottla acl remove --topic t");
-    assert!(!shell.running.has_applied_file());
-    assert!(shell.ok(START).contains("stays removed"));
-    assert!(shell.running.has_applied_file());
-
-    write("1d", "b");
-    shell.ok("ottla apply f.yaml && ottla topic alter t --config retention.ms=7d");
-    assert!(shell.ok(START).contains("retention.ms stays 604800000"));
-
-    write("2h", "c");
-    shell.ok("ottla apply f.yaml --prune acls");
-    assert_eq!(shell.ok(START), "nothing to do\n");
-    write("1h", "b");
-    let said = shell.ok(START);
-    assert!(said.contains("retention.ms: 7200000 -> 3600000") && said.contains("it was revoked"), "{said}");
-    shell.running.stop().await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_start_with_an_exported_file_undoes_no_later_command() {
-    const START: &str = "ottla apply f.yaml --state state --shared-state";
-    let shell = Shell::start(&ACLS).await;
-    shell.ok("ottla topic create t --config segment.ms=3h && ottla config set --topic t segment.ms=1h");
-    assert!(!shell.ok("ottla config get --broker-defaults").contains("ottla.applied"));
-    shell.write("f.yaml", "topics: [{name: t}]\n");
-    shell.ok(START);
-
-    shell.ok("ottla config set --topic t retention.bytes=1MiB segment.ms=2h max.message.bytes=1000");
-    shell.ok("ottla acl add --allow-principal User:a --topic t --operation Read");
-    shell.until("ottla export | tee f.yaml", |it| it.contains("User:a"));
-    shell.ok("ottla config unset --topic t retention.bytes && ottla config set --topic t segment.ms=4h");
-    shell.ok("ottla topic alter t --config max.message.bytes=2000 && ottla acl remove --topic t");
-    shell.until("ottla acl list", |it| !it.contains("User:a"));
-    let said = shell.ok(START);
-    for expected in ["bytes stays unset", "ms stays 14400000", "bytes stays 2000", "stays removed", "nothing to do"] {
-        assert!(said.contains(expected), "{expected}: {said}");
-    }
-    shell.write("f.yaml", "topics: [{name: t, configs: {segment.ms: 5h}}]\n");
-    assert!(shell.ok(START).contains("1 change made"));
-    shell.running.stop().await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_login_without_rights_on_the_cluster_applies_its_topics() {
     let shell = Shell::start(&[ACLS[0], ("allow.everyone.if.no.acl.found", "true")]).await;
     shell.ok("ottla acl add --allow-principal User:ANONYMOUS --cluster --operation ClusterAction");
     shell.write("f.yaml", "topics: [{name: t, configs: {retention.ms: 2d}}]\n");
     assert!(shell.ok("ottla apply f.yaml").ends_with("1 change made\n"));
-    assert!(shell.ok("ottla apply f.yaml --state state --shared-state").contains("cannot keep the state"));
-    shell.write("f.yaml", "topics: [{name: t, configs: {retention.ms: 1d}}]\n");
-    assert!(shell.ok("ottla apply f.yaml --state state --shared-state").contains("1 change made"));
     shell.running.stop().await.unwrap();
 }
 

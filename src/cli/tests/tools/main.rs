@@ -1,6 +1,7 @@
 //! Runs the commands of `ottla` against a broker.
 
 mod apply;
+mod apply_at_start;
 mod apply_together;
 mod can_stop;
 mod changes;

@@ -249,12 +249,12 @@ fn a_container_applies_its_file_before_it_reports_that_it_is_ready() {
     setup.write("bad.yaml", "topix: 1\n");
     shell(&setup, "kafka-storage format -t random -c server.properties --standalone").unwrap();
     let start = "ottla container --config server.properties";
-    for (file, cause) in [("bad.yaml", "topix"), ("absent.yaml", "absent.yaml cannot be read")] {
+    for (file, cause) in [("bad.yaml", "topix"), ("absent.yaml", "absent.yaml: No such file")] {
         let error = shell(&setup, &format!("OTTLA_APPLY={file} {start}")).unwrap_err();
         assert!(error.contains(cause) && !error.contains("Server started"), "{error}");
     }
-    // Once a file has been applied, a bad one stops no node.
-    for (file, said) in [("good.yaml", "orders"), ("bad.yaml", "topix")] {
+    // Once the cluster has a topic, a bad file stops no node.
+    for (file, said) in [("good.yaml", "orders"), ("bad.yaml", "topix"), ("absent.yaml", "No such file")] {
         let script = format!(
             "rm -f out; mkfifo out; OTTLA_APPLY={file} {start} > out 2>&1 & trap 'kill -9 $!; wait' EXIT
             sed '/is ready on/q' out"

@@ -71,6 +71,18 @@ impl Setup {
         Ok(node)
     }
 
+    /// Starts a node with this command, and waits until it is ready. The log also gets the node's stdout.
+    pub fn start_with(&self, mut command: Command) -> Node {
+        let log = File::create(self.dir.path().join("log")).unwrap();
+        let process = command.stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
+        let mut node = Node { process, address: String::new() };
+        self.wait_for_log("is ready on ");
+        let log = self.log();
+        let (_, rest) = log.split_once("is ready on ").unwrap();
+        node.address = rest.split([' ', ',']).next().unwrap().to_owned();
+        node
+    }
+
     pub fn log(&self) -> String {
         fs::read_to_string(self.dir.path().join("log")).unwrap()
     }

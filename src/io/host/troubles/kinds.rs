@@ -76,7 +76,8 @@ troubles! {
     Producers "producers" OUTAGE "cannot serve producers that need", CONNECTION;
     Accept "accept" OUTAGE "cannot accept connections on", "close connections, or raise its limit on open files";
     Controller "controller" DEGRADED "cannot work with the active controller for", CONNECTION;
-    Apply "apply" WARNING "has not applied", "`ottla apply --dry-run` says why; correct the file, and restart the node";
+    Apply "apply" WARNING "has not applied all of",
+        "`ottla apply --dry-run` lists the differences; update the file, or run `ottla apply`";
     Dns "dns" WARNING "gets slow or no answers from DNS for", "check that name, and DNS; see docs/dns.md";
     Unreached "unreached" DEGRADED "cannot reach the restarted broker",
         "check that DNS has its new address, and the logins between the nodes";

@@ -23,7 +23,7 @@ use super::housekeeping::Housekeeping;
 use super::memory::Pools;
 use super::publisher::Publisher;
 use super::service::Service;
-use super::{GRACE, listeners};
+use super::{GRACE, listeners, new_cluster};
 use crate::lifecycle::{self, BrokerLifecycle, BrokerRegistration, HeartbeatSender, RestartedPeers};
 use crate::metrics::BrokerSources;
 use crate::node::Node;
@@ -53,6 +53,8 @@ pub struct RunningBroker {
     #[cfg(test)]
     pub publisher: Arc<Publisher>,
     pub connector: Connector,
+    /// True if the cluster was new when the listeners were opened.
+    pub found_new_cluster: bool,
     /// `None` once the broker was replaced.
     serving: Arc<Mutex<Option<Serving>>>,
     /// Stops `serving` if the broker is replaced.
@@ -162,6 +164,8 @@ impl RunningBroker {
         // Connections are refused until now, so that a TCP probe does not mistake the broker for ready (KAFKA-14658).
         let listening = bound.listen()?;
         replacement.interrupts(lifecycle.unfence()).await;
+        // Decide before the first request is served, because a waiting client may create a topic at once.
+        let found_new_cluster = new_cluster::is_new(&metadata.published().image, host::clock::now());
         let registry = registry.map(BoundRegistry::serve).transpose()?;
         let server = listening.serve(Arc::new(Service(node.clone())));
         node.watch_response_memory(&server.response_memory());
@@ -188,6 +192,7 @@ impl RunningBroker {
             #[cfg(test)]
             publisher,
             connector,
+            found_new_cluster,
             serving,
         })
     }
