@@ -65,12 +65,6 @@ pub enum Command {
     Container(Container),
     #[command(flatten)]
     Tool(Box<tools::Tool>),
-    /// Stands in for `kafka-topics` in scripts: lists, creates, describes, alters and deletes topics.
-    #[command(hide = true)]
-    KafkaTopics(Topics),
-    /// Stands in for `kafka-broker-api-versions` in scripts: lists the APIs of each broker with their versions.
-    #[command(hide = true)]
-    KafkaBrokerApiVersions(Bootstrap),
     /// Stands in for one of Kafka's scripts in the image `ottla-kafka`.
     #[command(hide = true)]
     KafkaScript {

@@ -21,22 +21,12 @@ use model::ErrorCode;
 use tools::queries::{Cluster, Options, ToolError};
 
 use crate::Failure;
-use crate::args::{Bootstrap, Topics};
+use crate::args::Bootstrap;
 pub use script::script;
 
 /// How long Kafka's tools wait for a broker (`default.api.timeout.ms`).
 const PATIENCE_MS: u64 = 60_000;
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
-
-/// `ottla kafka-topics`.
-pub fn topics(args: &Topics) -> Result<(), Failure> {
-    run(async { topics::run(connect(&args.bootstrap).await?, args).await })
-}
-
-/// `ottla kafka-broker-api-versions`.
-pub fn api_versions(args: &Bootstrap) -> Result<(), Failure> {
-    run(api_versions::run(args))
-}
 
 impl Bootstrap {
     fn options(&self) -> Options {

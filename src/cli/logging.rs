@@ -21,9 +21,7 @@ use crate::args::LogFormat;
 ///   relevant events instead.
 /// - `object_store` is off, because it logs every retry without saying what is retried.
 /// - `audit` has its own level, so that it stays on if the root level is made quieter.
-/// - Nothing logs as `apache_avro`, but an earlier release had that logger. It is listed so that a request to set its
-///   level does not fail.
-const LEVELS: &str = "info,audit=info,openraft=off,apache_avro=off,object_store=off";
+const LEVELS: &str = "info,audit=info,openraft=off,object_store=off";
 
 /// Installs the logger. RUST_LOG sets one level, or levels by crate such as `info,storage=debug`.
 ///

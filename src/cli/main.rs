@@ -104,8 +104,6 @@ fn main() -> ExitCode {
             return tool.run(serve::check, |file| serve::read(Some(file), &[]).ok(), quorum::recovery::verify);
         }
         Some(Command::KafkaScript { words }) => kafka_tools::script(&words),
-        Some(Command::KafkaTopics(topics)) => kafka_tools::topics(&topics),
-        Some(Command::KafkaBrokerApiVersions(bootstrap)) => kafka_tools::api_versions(&bootstrap),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

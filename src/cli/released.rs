@@ -1,7 +1,8 @@
-//! Tests that no name in `released.txt` disappears, so that programs written for an earlier release keep working.
+//! Tests that no name in `released.txt` disappears by accident.
 //!
 //! The file lists commands, flags, JSON fields, settings, metrics and requests; `tests/tools/routes.rs` lists the
-//! routes. `UPDATE_EXPECT=1` adds new names to the file, and never removes one.
+//! routes. `UPDATE_EXPECT=1` adds new names to the file, and never removes one. To remove a name on purpose, delete its
+//! line, and add an upgrade step to the changelog.
 
 use std::collections::BTreeSet;
 
@@ -40,7 +41,10 @@ fn no_released_name_disappears() {
 
     let released = released();
     let gone: Vec<_> = released.difference(&names).collect();
-    assert!(gone.is_empty(), "programs may depend on these, which are gone: {gone:#?}");
+    assert!(
+        gone.is_empty(),
+        "these are gone; if that is intended, delete their lines and add an upgrade step: {gone:#?}"
+    );
     let new: Vec<_> = names.difference(&released).collect();
     if std::env::var_os("UPDATE_EXPECT").is_some() {
         std::fs::write(FILE, released.union(&names).flat_map(|name| [name, "\n"]).collect::<String>()).unwrap();

@@ -107,7 +107,7 @@ super.users: "User:{{ prepend $values.acls.superUsers (include "ottla.subject" .
 {{- end }}
 {{- end }}
 
-{{/* Takes a dict with `root`, `pool`, `isVoter` and optionally `id`. */}}
+{{/* Takes a dict with `root`, `pool` and `isVoter`. */}}
 {{- define "ottla.serverProperties" -}}
 {{- $settings := include "ottla.defaults" .root | fromYaml }}
 {{- range $key, $value := .root.Values.config }}

@@ -121,8 +121,6 @@ spec:
             failureThreshold: 3
           {{- end }}
       volumes:
-        # Charts up to 0.5.0 have a ConfigMap volume named `config`. Under that name, a server-side apply could merge
-        # the two volumes, and the API server would refuse the result.
         - name: files
           downwardAPI:
             items:

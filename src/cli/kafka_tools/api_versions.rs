@@ -1,4 +1,4 @@
-//! `ottla kafka-broker-api-versions` (`BrokerApiVersionsCommand`). Health checks use it to see that a broker responds.
+//! `kafka-broker-api-versions` (`BrokerApiVersionsCommand`). Health checks use it to see that a broker responds.
 
 use anyhow::Result;
 use kafka_protocol::messages::{ApiVersionsRequest, MetadataRequest};

@@ -1,5 +1,5 @@
-//! `ottla kafka-topics` (`TopicCommand`): lists, creates, describes, alters and deletes topics. The output is a subset of
-//! what Kafka's tool prints.
+//! `kafka-topics` (`TopicCommand`): lists, creates, describes, alters and deletes topics. The output is a subset of what
+//! Kafka's tool prints.
 
 use anyhow::{Context, Result, bail};
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;

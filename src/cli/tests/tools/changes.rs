@@ -25,7 +25,7 @@ async fn output_that_cannot_be_written_is_a_failure() {
         "consume t --group g --max-messages 1",
         "group seek g --to-current --export",
         "topic list --json",
-        &format!("kafka-topics --bootstrap-server {} --list", shell.address()),
+        &format!("kafka-script -- kafka-topics --bootstrap-server {} --list", shell.address()),
     ] {
         shell.fails(&format!("ottla {line} > /dev/full"), "the output cannot be written");
     }

@@ -40,7 +40,9 @@ async fn kafka_topics_reports_an_invalid_topic_name() {
     let running = super::start(dir.path(), &[]).await;
     let address = running.addresses()[0].to_string();
     for action in ["--list", "--describe"] {
-        let error = ottla(&format!("kafka-topics --bootstrap-server {address} {action} --topic a/b"), &[]).unwrap_err();
+        let error =
+            ottla(&format!("kafka-script -- kafka-topics --bootstrap-server {address} {action} --topic a/b"), &[])
+                .unwrap_err();
         assert!(error.contains("Topic 'a/b'"), "{error}");
     }
     running.stop().await.unwrap();

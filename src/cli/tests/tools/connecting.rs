@@ -18,7 +18,7 @@ async fn a_command_goes_to_the_cluster_that_its_settings_name() {
         "OTTLA_PROFILE=other ottla topic list".to_owned(),
         format!("ottla topic list -X bootstrap.servers={address}"),
         format!("ottla -b ' PLAINTEXT://{address} , {address}' topic list"),
-        format!("ottla kafka-topics --list --bootstrap-server PLAINTEXT://{address}"),
+        format!("ottla kafka-script -- kafka-topics --list --bootstrap-server PLAINTEXT://{address}"),
     ] {
         assert!(usual.ok(&line).contains("there"), "{line}");
     }
