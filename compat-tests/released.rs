@@ -43,10 +43,6 @@ pub enum Size {
 }
 
 impl Release {
-    pub fn is_latest(&self) -> bool {
-        RELEASES.iter().all(|other| other.format <= self.format)
-    }
-
     pub fn has_transactions_and_security(&self) -> bool {
         self.format >= 2
     }
@@ -71,11 +67,6 @@ impl Release {
 
     pub fn has_topic_rules(&self) -> bool {
         self.format >= 5
-    }
-
-    /// Returns true if the release's brokers have leases, and its controllers grant them.
-    pub fn has_leases(&self) -> bool {
-        self.format >= 6
     }
 
     /// Returns true if the release's directories hold a compacted topic with epoch headers. Only a log with several

@@ -1,4 +1,5 @@
-//! The promise that what users stored with a release opens in every later one, and that a cluster upgrades node by node.
+//! The promise that what users stored with a release opens in every later one, and that a cluster upgrades node by node
+//! from the latest release.
 
 use anyhow::Result;
 
@@ -24,10 +25,13 @@ pub fn entries() -> Vec<Entry> {
                 open,
             )
             .tier(Tier::Test),
-            Entry::isolated_with(format!("rolling upgrade from format {format}"), release, roll).tier(Tier::All),
         ]
     };
     let mut entries = Vec::from_iter(RELEASES.iter().flat_map(of));
+    if let Some(latest) = RELEASES.last() {
+        let name = format!("rolling upgrade from format {}", latest.format);
+        entries.push(Entry::isolated_with(name, latest, roll).tier(Tier::All));
+    }
     for release in RELEASES.iter().filter(|release| release.has_incidents()) {
         for incident in Incident::ALL {
             let name = format!("released directories with {}, format {}", incident.name(), release.format);

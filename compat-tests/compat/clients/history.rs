@@ -31,11 +31,8 @@ pub fn entries(against: Kind) -> Vec<Entry> {
     let compacted = Entry::isolated("compacted topics with kafka-go and KafkaJS", read_compacted);
     let mut entries = vec![compacted.tier(Tier::Ci).needs(&[Need::Go, Need::Node])];
     if against == Kind::Ottla {
-        let ways_back = [
-            Entry::isolated("empty batches on the way back to Kafka", way_back::to_kafka),
-            Entry::isolated("empty batches on the way back to 0.4.0", way_back::to_release),
-        ];
-        entries.extend(ways_back.map(|entry| entry.tier(Tier::All).needs(&[Need::Go, Need::Node, Need::Java])));
+        let way_back = Entry::isolated("empty batches on the way back to Kafka", way_back::to_kafka);
+        entries.push(way_back.tier(Tier::All).needs(&[Need::Go, Need::Node, Need::Java]));
     }
     entries
 }

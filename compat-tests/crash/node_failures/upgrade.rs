@@ -1,4 +1,4 @@
-//! A rolling upgrade: three nodes of an earlier release are replaced one by one, under load.
+//! A rolling upgrade: three nodes of the latest release are replaced one by one, under load.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -21,8 +21,8 @@ use crate::wait::eventually;
 const LONG_CONFIGS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 
 /// Upgrades a cluster that runs a release. The active controller comes last, and restarts once before its
-/// upgrade. So new nodes work under an old controller, and then an old node under a new one. If the release
-/// is the latest, all nodes then go back to it.
+/// upgrade. So new nodes work under an old controller, and then an old node under a new one. All nodes
+/// then go back to the release.
 ///
 /// # Errors
 /// A node does not come back, a change does not reach every node, or something is lost, duplicated or moved.
@@ -30,40 +30,23 @@ pub fn run(release: &Release, dir: &Path) -> Result<String> {
     let (old, mut nodes) = (release.program()?, topology::combined(Kind::Ottla, dir, topology::TRANSACTION_KEYS)?);
     let ids = nodes.ids();
     ids.iter().for_each(|id| nodes.set_program(*id, Some(&old)));
-    if release.has_queues_and_tiers() {
-        nodes.configure(&ids, &queues_and_tiers::keys(&dir.join("store")))?;
-        nodes.configure(&ids, &[("share.coordinator.state.topic.replication.factor", "3".to_owned())])?;
-    }
-    if release.has_dynamic_quorum() {
-        nodes.make_quorum_dynamic()?;
-    }
-    let mut source = None;
-    if release.has_schemas_and_mirrors() {
-        nodes.configure(&ids, &schemas_and_mirrors::keys())?;
-        let node = schemas_and_mirrors::source(&dir.join("source"), port::free()?, Some(old))?;
-        source = Some(node.start(Kind::Ottla)?);
-    }
+    nodes.configure(&ids, &queues_and_tiers::keys(&dir.join("store")))?;
+    nodes.configure(&ids, &[("share.coordinator.state.topic.replication.factor", "3".to_owned())])?;
+    nodes.make_quorum_dynamic()?;
+    nodes.configure(&ids, &schemas_and_mirrors::keys())?;
+    let source = schemas_and_mirrors::source(&dir.join("source"), port::free()?, Some(old))?.start(Kind::Ottla)?;
     nodes.start_nodes(&ids)?;
     under_load(nodes, (None, BTreeMap::new()), &mut Dice::seeded(), |cluster| {
-        match release.has_transactions_and_security() {
-            true => transactions::run(cluster, |cluster| upgrade(cluster, release, source.as_ref())).map(drop),
-            false => upgrade(cluster, release, source.as_ref()),
-        }
+        transactions::run(cluster, |cluster| upgrade(cluster, release, &source)).map(drop)
     })
 }
 
-fn upgrade(cluster: &mut UnderLoad<'_>, release: &Release, source: Option<&Broker>) -> Result<()> {
+fn upgrade(cluster: &mut UnderLoad<'_>, release: &Release, source: &Broker) -> Result<()> {
     let mut stored = Vec::new();
-    if release.has_queues_and_tiers() {
-        check_and_add_state(cluster, &mut stored).context("before the upgrade")?;
-    }
-    let addresses = cluster.nodes.addresses();
-    let mirrors = source.map(|source| SchemasAndMirrors { addresses, source: source.node() });
-    let mut mirrored = Vec::new();
-    if let Some(mirrors) = &mirrors {
-        mirrors.fill().context("before the upgrade")?;
-        mirrored = eventually("the schemas and mirrors are served", || mirrors.describe())?;
-    }
+    check_and_add_state(cluster, &mut stored).context("before the upgrade")?;
+    let mirrors = SchemasAndMirrors { addresses: cluster.nodes.addresses(), source: source.node() };
+    mirrors.fill().context("before the upgrade")?;
+    let mut mirrored = eventually("the schemas and mirrors are served", || mirrors.describe())?;
     let mut old = cluster.nodes.ids();
     while !old.is_empty() {
         let controller = active_controller(cluster)?;
@@ -74,28 +57,18 @@ fn upgrade(cluster: &mut UnderLoad<'_>, release: &Release, source: Option<&Broke
             cluster.kill_node(last, Act::Term).with_context(|| format!("while the old node {last} restarts"))?;
         }
         let when = || format!("after the upgrade of node {id}");
-        if release.has_leases() && !old.is_empty() {
+        if !old.is_empty() {
             cluster.pause_round().with_context(when)?;
         }
         make_large_change(cluster, id).with_context(when)?;
-        if release.has_dynamic_quorum() {
-            remove_and_add_voter(cluster, id).with_context(when)?;
-        }
-        if release.has_queues_and_tiers() {
-            check_and_add_state(cluster, &mut stored).with_context(when)?;
-        }
-        if let Some(mirrors) = &mirrors {
-            let round = cluster.nodes.ids().len() - old.len();
-            mirrored = check_and_add_to_mirrors(mirrors, &mirrored, round).with_context(when)?;
-        }
+        remove_and_add_voter(cluster, id).with_context(when)?;
+        check_and_add_state(cluster, &mut stored).with_context(when)?;
+        let round = cluster.nodes.ids().len() - old.len();
+        mirrored = check_and_add_to_mirrors(&mirrors, &mirrored, round).with_context(when)?;
     }
-    if release.is_latest() {
-        go_back(cluster, release, &mut stored)?;
-        if let Some(mirrors) = &mirrors {
-            let round = cluster.nodes.ids().len() + 1;
-            check_and_add_to_mirrors(mirrors, &mirrored, round).context("after the way back")?;
-        }
-    }
+    go_back(cluster, release, &mut stored)?;
+    let round = cluster.nodes.ids().len() + 1;
+    check_and_add_to_mirrors(&mirrors, &mirrored, round).context("after the way back")?;
     Ok(())
 }
 

@@ -11,7 +11,7 @@ use sorting::Collect as _;
 
 use crate::placement::has_uncordoned_dir;
 use crate::sessions::Elapsed;
-use crate::{Controller, ReassignedPartition, Reply, WantedReplicas};
+use crate::{Controller, ReassignedPartition, Reply};
 
 const CHECK_MS: i64 = 2_000;
 /// This module adds no replica to a broker that is already copying this many. Replicas are placed by the brokers'
@@ -50,13 +50,7 @@ impl Controller {
             .filter(|it| InternalTopic::named_or_schemas(&it.name).is_none());
         for topic in internal.chain(others) {
             let wanted = self.wanted_replicas(image, topic);
-            let (min_isr, _) = self.effective_config.election_defaults(image).for_topic(image, topic);
             for (index, partition) in topic.partitions.iter().filter(|(_, it)| it.leader != NodeId::NONE) {
-                // Add no replicas if that could stop writes. If a partition has fewer replicas than
-                // `min.insync.replicas`, a leader that runs an earlier release would reject writes until the new
-                // replicas are in sync.
-                let would_stop_writes = !wanted.commits_meanwhile && partition.replicas.len() < min_isr;
-                let wanted = if would_stop_writes { 0 } else { wanted.count };
                 // A reassignment is left alone, unless it waits for a dead broker.
                 let waits_for_dead = partition.adding_replicas.iter().any(|id| dead.contains(id));
                 let is_lacking =
@@ -86,16 +80,13 @@ impl Controller {
 
     /// Tells an admin tool how many replicas [`Self::add_missing_replicas`] maintains for each internal topic, and
     /// which brokers can take them. If the tool removed such replicas, the controller would add them back.
-    ///
-    /// A topic is listed only if every active broker reports that it keeps committing while replicas are added.
-    /// Otherwise whether the controller adds replicas also depends on `min.insync.replicas`.
     pub(crate) fn describe_replica_healing(&self, image: &Image) -> Reply {
         let mut topics = Vec::new();
         for internal in InternalTopic::with_schemas() {
             let Some(topic) = image.topic(internal.name()) else { continue };
             let wanted = self.wanted_replicas(image, topic);
-            if wanted.commits_meanwhile {
-                topics.push((internal, wanted.count));
+            if wanted > 0 {
+                topics.push((internal, wanted));
             }
         }
         let brokers = self.targets(image).iter().map(|target| target.id).collect();
@@ -105,21 +96,17 @@ impl Controller {
     /// Returns the replication factor to maintain for an internal topic: the lowest one that any active broker has
     /// configured. The count is 0 if some active broker has not reported its setting. Apache Kafka's brokers never
     /// report it.
-    fn wanted_replicas(&self, image: &Image, topic: &Topic) -> WantedReplicas {
-        const NONE: WantedReplicas = WantedReplicas { count: 0, commits_meanwhile: false };
-        let Some(topic) = InternalTopic::named_or_schemas(&topic.name) else { return NONE };
+    fn wanted_replicas(&self, image: &Image, topic: &Topic) -> usize {
+        let Some(topic) = InternalTopic::named_or_schemas(&topic.name) else { return 0 };
         if !self.config.node.healing.add_internal_replicas {
-            return NONE;
+            return 0;
         }
-        let mut all = Vec::new();
+        let mut counts = Vec::new();
         for id in image.brokers.keys().filter(|id| image.is_active(**id)) {
             let wanted = self.reports.of(image, *id).and_then(|report| report.wanted_replicas.get(&topic));
-            all.push(*wanted.unwrap_or(&NONE));
+            counts.push(wanted.copied().unwrap_or(0));
         }
-        WantedReplicas {
-            count: all.iter().map(|wanted| wanted.count).min().unwrap_or(0),
-            commits_meanwhile: all.iter().all(|wanted| wanted.commits_meanwhile),
-        }
+        counts.into_iter().min().unwrap_or(0)
     }
 
     /// Returns the brokers whose replicas are due to be replaced. Returns an empty set if more than a third of the

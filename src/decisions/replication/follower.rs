@@ -187,7 +187,7 @@ impl Follower {
         self.fetch_offset
     }
 
-    /// Returns the leader epoch of the last record (KIP-595), except after [`Follower::keep_tail`].
+    /// Returns the leader epoch of the last record (KIP-595).
     pub fn last_fetched_epoch(&self) -> Option<LeaderEpoch> {
         self.last_epoch
     }
@@ -286,17 +286,6 @@ impl Follower {
     pub fn truncated(&mut self, end: Offset, epoch: Option<LeaderEpoch>) {
         (self.fetch_offset, self.last_epoch) = (end, epoch);
         self.state = self.resume_at.take().map_or(FetchState::Fetching, FetchState::Delayed);
-    }
-
-    /// Resumes fetching without truncating, although the leader has reported a divergence. Use this when the only cause
-    /// is that the leader has compacted away the committed records at the end of this log, and the epochs agree
-    /// otherwise. To keep the leader from reporting the same divergence again, fetches omit the last fetched epoch
-    /// until the next append.
-    ///
-    /// Omitting the epoch cannot hide a real divergence. A leader does not truncate its log within its epoch, so no new
-    /// divergence can arise. And a new leader epoch gets a new `Follower`, which sends the epoch again.
-    pub fn keep_tail(&mut self) {
-        self.truncated(self.fetch_offset, None);
     }
 
     /// Delays the next fetch until `until`.

@@ -20,8 +20,6 @@ pub struct TopicSettings {
     pub rules: Rules,
     /// `min.insync.replicas`.
     pub min_insync_replicas: i32,
-    /// `unclean.leader.election.enable`.
-    pub allows_unclean_election: bool,
     /// Replicas on this broker that are throttled (KIP-73).
     pub throttled: ThrottledReplicas,
 }
@@ -75,7 +73,6 @@ impl TopicSettings {
                 log: LogConfig { syncs_alone: !sets_flush_messages(node, &overrides), ..LogConfig::default() },
                 rules: Rules { writers, ..Rules::default() },
                 min_insync_replicas: 1,
-                allows_unclean_election: false,
                 throttled: ThrottledReplicas::default(),
             },
         }
@@ -152,8 +149,7 @@ impl TopicSettings {
             leader: Throttled::of(&topic.leader_replication_throttled_replicas, node.node_id),
             follower: Throttled::of(&topic.follower_replication_throttled_replicas, node.node_id),
         };
-        let allows_unclean_election = topic.unclean_leader_election_enable;
-        Self { log, rules, min_insync_replicas: topic.min_insync_replicas, allows_unclean_election, throttled }
+        Self { log, rules, min_insync_replicas: topic.min_insync_replicas, throttled }
     }
 }
 

@@ -6,18 +6,11 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use crate::ApiKey;
-use crate::client::{InvalidResponse, PeerVersions};
+use crate::client::InvalidResponse;
 use crate::guard::Malformed;
 
 /// The API key, far above those that Kafka uses.
 const KEY: i16 = 0x4f74;
-
-/// Returns true if a voter accepts Raft entries that are split over several messages. Voters that run an early version
-/// of Ottla do not. They are recognized by their API versions: they are the only voters that lack BrokerHeartbeat v2.
-pub fn accepts_parts(voter: &PeerVersions) -> bool {
-    voter.serves(ApiKey::BrokerHeartbeat as i16, 2)
-}
 
 /// Wraps a message in a request frame, including the size prefix.
 pub fn encode_request(correlation_id: i32, message: &[u8]) -> Bytes {

@@ -29,7 +29,7 @@ const fn recipe(name: &'static str, write: fn(&Cluster, &str) -> Result<Topic>) 
 
 /// Kafka too keeps the last header of each producer. It serves these headers, and kafka-go panics at them.
 pub const PRODUCERS: Recipe = Recipe { runs_on_kafka: false, ..recipe("producers", producers) };
-pub const LEADERS: Recipe = recipe("leaders", leaders);
+const LEADERS: Recipe = recipe("leaders", leaders);
 pub const TRIMMED: Recipe = recipe("trimmed", trimmed);
 pub const MOVED: Recipe = recipe("moved", moved);
 pub const HOLES: Recipe = Recipe { runs_on_kafka: false, ..recipe("holes", holes) };

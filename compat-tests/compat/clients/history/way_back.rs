@@ -1,5 +1,5 @@
-//! Takes the steps of `docs/migrate.md` that remove the batches without records, for the way back to Apache Kafka or to
-//! Ottla 0.4.0. Both serve such batches to consumers.
+//! Takes the steps of `docs/migrate.md` that remove the batches without records, for the way back to Apache Kafka,
+//! which serves such batches to consumers.
 
 use std::path::Path;
 use std::process::Command;
@@ -7,50 +7,31 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 
 use super::topic::{Topic, ottla};
-use super::topics::{COMPACTED, HOLES, LEADERS, MOVED, PRODUCERS, Recipe, TRIMMED};
+use super::topics::{COMPACTED, HOLES, MOVED, PRODUCERS, TRIMMED};
 use super::{OldCluster, fragile_clients, in_parallel};
 use crate::compat::harness::Harness;
 use crate::kit::cache;
 use crate::kit::{Kind, paths};
-use crate::released::RELEASES;
-
-/// The format that Ottla 0.4.0 released.
-const FORMAT_OF_0_4: u32 = 6;
-
-/// A kind of broker and, for Ottla, the program if it is not the one under test.
-type Server<'a> = (Kind, Option<&'a Path>);
-
-const CURRENT: Server<'_> = (Kind::Ottla, None);
 
 pub fn to_kafka(harness: &Harness, name: &str) -> Result<String> {
-    go_back(harness, name, (Kind::Kafka, None), &[COMPACTED, &[TRIMMED, MOVED, HOLES]].concat())
-}
-
-pub fn to_release(harness: &Harness, name: &str) -> Result<String> {
-    let release = RELEASES.iter().find(|release| release.format == FORMAT_OF_0_4).context("no such release")?;
-    // No topic has an idempotent producer, because this release too keeps the headers of its last five batches.
-    go_back(harness, name, (Kind::Ottla, Some(&release.program()?)), &[LEADERS, TRIMMED, MOVED, HOLES])
-}
-
-fn go_back(harness: &Harness, name: &str, earlier: Server<'_>, recipes: &[Recipe]) -> Result<String> {
     let folder = harness.folder(name)?;
-    let mut old = OldCluster::start(Kind::Ottla, &folder, recipes)?;
+    let mut old = OldCluster::start(Kind::Ottla, &folder, &[COMPACTED, &[TRIMMED, MOVED, HOLES]].concat())?;
     // What Ottla serves must not depend on anything that its cleaner has left in memory.
     for id in old.cluster.ids() {
         old.cluster.stop(id)?;
-        start_as(&mut old, id, CURRENT)?;
+        start_as(&mut old, id, Kind::Ottla)?;
     }
     old.topics.iter_mut().try_for_each(Topic::restore_leader)?;
     old.read_with_fragile_clients(&folder, |_| true)?;
 
-    check_that_steps_are_needed(&mut old, &folder, earlier)?;
+    check_that_steps_are_needed(&mut old, &folder)?;
 
     let addresses = old.cluster.address_list();
     ottla(&addresses, &format!("config set --topic {} min.cleanable.dirty.ratio=0.4", TRIMMED.name))?;
     for id in old.cluster.ids() {
         old.cluster.stop(id)?;
         prepare_directory(&old, id)?;
-        start_as(&mut old, id, earlier)?;
+        start_as(&mut old, id, Kind::Kafka)?;
     }
     old.topics.iter_mut().filter(|topic| is_compacted(topic)).try_for_each(Topic::wait_until_compacted)?;
     old.topics.iter().try_for_each(check_what_is_left)?;
@@ -70,19 +51,18 @@ fn is_compacted(topic: &Topic) -> bool {
     topic.name() != HOLES.name
 }
 
-/// Starts a stopped broker with this program, and waits until its replicas are in sync.
-fn start_as(old: &mut OldCluster, id: i32, (kind, program): Server<'_>) -> Result<()> {
-    old.cluster.set_program(id, program);
+/// Starts a stopped broker as Ottla or as Kafka, and waits until its replicas are in sync.
+fn start_as(old: &mut OldCluster, id: i32, kind: Kind) -> Result<()> {
     old.cluster.set_kind(id, kind);
     old.cluster.start_again(id)?;
     old.topics.iter_mut().try_for_each(Topic::wait_until_in_sync)
 }
 
-/// Has one broker run the earlier program, without any step. Both clients must fail when it leads the first topic.
-fn check_that_steps_are_needed(old: &mut OldCluster, folder: &Path, earlier: Server<'_>) -> Result<()> {
+/// Has one broker run Kafka, without any step. Both clients must fail when it leads the first topic.
+fn check_that_steps_are_needed(old: &mut OldCluster, folder: &Path) -> Result<()> {
     const BROKER: i32 = 2;
     old.cluster.stop(BROKER)?;
-    start_as(old, BROKER, earlier)?;
+    start_as(old, BROKER, Kind::Kafka)?;
     old.topics[0].leader.move_to(BROKER)?;
     in_parallel(fragile_clients(), |client| {
         let result = old.read(client, &old.topics[0], folder);
@@ -90,7 +70,7 @@ fn check_that_steps_are_needed(old: &mut OldCluster, folder: &Path, earlier: Ser
         Ok(())
     })?;
     old.cluster.stop(BROKER)?;
-    start_as(old, BROKER, CURRENT)
+    start_as(old, BROKER, Kind::Ottla)
 }
 
 /// Runs the manual's commands on the log directory of a stopped broker.

@@ -97,17 +97,7 @@ pub struct BrokerReport {
     /// Its log directories that are short of space.
     pub shortages: model::space::Shortages,
     /// The replication factors in its configuration.
-    pub wanted_replicas: BTreeMap<InternalTopic, WantedReplicas>,
-}
-
-/// The replication that a broker's configuration asks for an internal topic.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct WantedReplicas {
-    /// The replication factor.
-    pub count: usize,
-    /// True if this broker, as a leader, keeps committing records while replicas are being added. It can do so because
-    /// it does not count the new replicas towards `min.insync.replicas`.
-    pub commits_meanwhile: bool,
+    pub wanted_replicas: BTreeMap<InternalTopic, usize>,
 }
 
 /// A broker's report of replicas that lack committed records, although the metadata says that they have them all.

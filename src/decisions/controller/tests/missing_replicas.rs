@@ -92,25 +92,24 @@ fn a_new_topic_avoids_a_full_disk_unless_that_costs_a_replica_or_a_rack() {
 }
 
 #[test]
-fn no_replica_is_added_if_an_earlier_release_would_refuse_writes_meanwhile() {
+fn an_internal_topic_gets_replicas_only_if_every_broker_reports_its_factor() {
     let topic = model::InternalTopic::named("__consumer_offsets").unwrap();
-    for (replicas, is_upgraded, expected) in [(&[1][..], true, 3), (&[1], false, 1), (&[1, 2], false, 3)] {
+    for (reporting, expected) in [(1..=3, 3), (2..=3, 1)] {
         let script = &mut cluster_with(3, "min.insync.replicas=2");
-        send(script, "", create(vec![assigned(topic.name(), 1, &[(0, replicas)])]));
-        for id in 1..=3 {
-            let wanted = crate::WantedReplicas { count: 3, commits_meanwhile: is_upgraded || id != 1 };
+        send(script, "", create(vec![assigned(topic.name(), 1, &[(0, &[1])])]));
+        for id in reporting {
             let report = BrokerReport {
                 broker: NodeId(id),
                 epoch: heartbeat(script, id).epoch,
                 leaderless: Default::default(),
                 usable_bytes: None,
                 shortages: Default::default(),
-                wanted_replicas: [(topic, wanted)].into(),
+                wanted_replicas: [(topic, 3)].into(),
             };
             send(script, "", Event::BrokerReport(report));
             // The controller checks when a report arrives, at most every two seconds.
             pass_seconds(script, 4, &[1, 2, 3]);
         }
-        assert_eq!(partition(script.shard.latest(), topic.name(), 0).replicas.len(), expected, "{replicas:?}");
+        assert_eq!(partition(script.shard.latest(), topic.name(), 0).replicas.len(), expected);
     }
 }

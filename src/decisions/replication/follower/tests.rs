@@ -352,17 +352,3 @@ fn a_follower_objects_only_to_a_loss_of_committed_records_that_can_be_avoided() 
     assert_eq!(cost(77, 5, 10, 5, LogKind::Plain), Cost::Nothing, "the epoch is damaged");
     assert_eq!(cost(1, 5, 5, 5, LogKind::Mirrored), Cost::Nothing);
 }
-
-#[test]
-fn a_follower_that_keeps_its_tail_names_no_epoch_until_it_appends() {
-    let log = log_with(&[(0, 0), (3, 7)], 10);
-    let mut follower = follow(&log);
-    let order = PartitionResponse::Diverging { epoch: LeaderEpoch(3), end: Offset(8) };
-    assert_eq!(follower.on_response(order, &log, backoff(0)), FollowerStep::Truncate(Offset(8)));
-    follower.keep_tail();
-    assert!(follower.is_ready(Timestamp(0)));
-    assert_eq!((follower.fetch_offset(), follower.last_fetched_epoch()), (Offset(10), None));
-    assert_eq!(follower.on_response(RECORDS, &log, backoff(0)), FollowerStep::Append);
-    follower.appended(Offset(20), Some(LeaderEpoch(4)), Offset(20));
-    assert_eq!(follower.last_fetched_epoch(), Some(LeaderEpoch(4)));
-}

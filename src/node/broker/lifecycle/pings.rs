@@ -26,14 +26,6 @@ impl PingSender for Pings {
     fn on_pong(&self, voter: NodeId, sent_at: Timestamp, pong: Option<&Pong>) {
         let answer = match pong {
             None | Some(Pong { silence_timeout_ms: ..0, .. }) => Answer::ReportsNoSilence,
-            // This controller runs an earlier release, which does not track the topics that get acks=1 writes. Its
-            // answer only promises that, for a short time, it will not report this broker as unresponsive. That limits
-            // how many acks=1 writes a failover can lose, but does not prevent the loss.
-            Some(Pong { silence_timeout_ms: 0, .. }) => Answer::Grant {
-                timeout_ms: self.metadata.config().kraft.broker_silence_timeout_ms,
-                version: i64::MAX,
-                metadata_offset: Offset::NONE,
-            },
             Some(Pong { claims_version: ..0, .. }) => Answer::Fenced,
             Some(pong) => Answer::Grant {
                 timeout_ms: pong.silence_timeout_ms,

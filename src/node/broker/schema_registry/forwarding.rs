@@ -97,12 +97,7 @@ impl SchemaRegistry {
                 "has the inter-broker listener {theirs}, and this broker has {own}; send the request to that broker, or \
                  wait until both have the same inter.broker.listener.name"
             ),
-            None if !self.security.has_authorizer() => "has no schema registry".to_owned(),
-            // Releases up to 0.5.0 give no reason.
-            None => format!(
-                "has no schema registry, or has another inter-broker listener than {own}, or does not grant this broker \
-                 the right ClusterAction"
-            ),
+            None => "has no schema registry".to_owned(),
         }
     }
 

@@ -15,7 +15,7 @@ use wire::own_fields::{self, RegistryAnswer, RegistryCall};
 use super::job::Failure;
 use super::{STALE_AFTER, SchemaRegistry};
 
-/// The request target that asks a broker for its highest schema ids. Only brokers may ask. Earlier releases answer 404.
+/// The request target that asks a broker for its highest schema ids. Only brokers may ask.
 pub const TARGET: &str = "/ottla/highest-ids";
 /// The start of the path with which a broker asks another whether records refer to valid schemas of a topic. The
 /// topic's name follows this prefix. The body lists the schema references (`SchemaTag`) that were found in the records.

@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -55,9 +54,6 @@ struct Listener {
     port: u16,
     channel: ChannelBuilder,
     timeout: Duration,
-    /// Whether the voter accepts a message in parts, according to its latest ApiVersions response. True until the first
-    /// response.
-    accepts_parts: AtomicBool,
 }
 
 /// A message to be sent, and the channel for its response.
@@ -91,10 +87,6 @@ impl Transport for VoterTransport {
         }
     }
 
-    fn accepts_parts(&self, target: NodeId) -> bool {
-        self.voters.get(&target).is_none_or(|route| route.accepts_parts(target))
-    }
-
     fn address(&self, target: NodeId) -> Option<Address> {
         self.voters.get(&target).map(|route| (route.listener.host.clone(), route.listener.port))
     }
@@ -106,7 +98,7 @@ impl Transport for VoterTransport {
 
 impl Route {
     fn new((host, port): Address, channel: ChannelBuilder, timeout: Duration) -> Self {
-        let listener = Arc::new(Listener { host, port, channel, timeout, accepts_parts: AtomicBool::new(true) });
+        let listener = Arc::new(Listener { host, port, channel, timeout });
         let channel = || Arc::new(VoterChannel { listener: listener.clone(), current: Mutex::default() });
         Self { control: channel(), replication: channel(), introductions: channel(), listener }
     }
@@ -137,10 +129,6 @@ impl Transport for Route {
 
     fn reconnect(&self, _: NodeId, channel: Channel) {
         *self.channel(channel).current.lock() = None;
-    }
-
-    fn accepts_parts(&self, _: NodeId) -> bool {
-        self.listener.accepts_parts.load(Ordering::Relaxed)
     }
 }
 
@@ -194,7 +182,7 @@ async fn run_connection(listener: Arc<Listener>, mut messages: mpsc::Receiver<Pe
     let ended = match client::open(&listener.host, listener.port, &listener.channel, -1, deadline).await {
         Ok((requests, responses, session_end)) => tokio::select! {
             biased;
-            ended = receive_responses(responses, &listener, &in_flight) => ended,
+            ended = receive_responses(responses, &in_flight) => ended,
             ended = send_messages(&requests, (&mut messages, session_end), &in_flight, listener.timeout) => ended,
         },
         Err(error) => Err(error),
@@ -246,11 +234,10 @@ async fn send_messages(
     Ok(())
 }
 
-/// Notes which versions the voter supports, then hands each response to its caller.
-async fn receive_responses(mut responses: ResponseReceiver, voter: &Listener, in_flight: &InFlight) -> io::Result<()> {
+/// Checks the response to ApiVersions, then hands each response to its caller.
+async fn receive_responses(mut responses: ResponseReceiver, in_flight: &InFlight) -> io::Result<()> {
     let versions = PeerVersions::decode(responses.next().await?, NEGOTIATION_ID);
-    let versions = versions.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-    voter.accepts_parts.store(wire::voter_rpc::accepts_parts(&versions), Ordering::Relaxed);
+    versions.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
     loop {
         let frame = responses.next().await?;
         let sent = in_flight.lock().pop_front();

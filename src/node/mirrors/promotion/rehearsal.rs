@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use config::{Scope, Settings, TopicConfig, valid_overrides};
 use metadata::{ConfigResource, Image};
 use mirroring::{Change, Notice, Subject, TopicCopy, TopicStatus};
-use model::{ErrorCode, TopicPartition};
+use model::TopicPartition;
 use sorting::Collect as _;
 
 use super::{copy_of, shortened};
@@ -50,15 +50,8 @@ impl Mirror {
 
     /// Asks the controller which of these changes it would refuse.
     async fn refusals(&self, topics: &[TopicCopy]) -> Result<Vec<Notice>> {
-        match self.all.change(Change::TryCopy { mirror: self.name.clone(), topics: topics.to_vec() }).await {
-            Ok(failures) => Ok(failures.iter().map(|(topic, problem)| Notice::topic(topic, problem)).collect()),
-            // A controller of an earlier release cannot tell, so any of the changes may be refused.
-            Err(error) if error.is(ErrorCode::UnsupportedVersion) => {
-                let text = "its configs or partitions are not yet those of the source";
-                Ok(topics.iter().map(|topic| Notice::topic(&topic.name, text)).collect())
-            }
-            Err(error) => Err(error),
-        }
+        let failures = self.all.change(Change::TryCopy { mirror: self.name.clone(), topics: topics.to_vec() }).await?;
+        Ok(failures.iter().map(|(topic, problem)| Notice::topic(topic, problem)).collect())
     }
 
     /// Returns the mirror's latest failures to copy ACLs and the offsets of the `uncommitted` groups, which a promotion

@@ -39,11 +39,6 @@ pub trait Transport: Send + Sync + 'static {
     /// Makes the next message on a channel use a new connection, because another node has responded on this one.
     fn reconnect(&self, _target: NodeId, _channel: Channel) {}
 
-    /// Returns false if the voter is known to run a release that needs each message whole.
-    fn accepts_parts(&self, _target: NodeId) -> bool {
-        true
-    }
-
     /// Returns the voter's address in `controller.quorum.voters`, to which [`Transport::call`] sends.
     fn address(&self, _target: NodeId) -> Option<Address> {
         None

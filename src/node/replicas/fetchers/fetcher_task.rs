@@ -327,17 +327,12 @@ impl LeaderFetcher {
             FollowerStep::StartAt(offset) => Some((epoch, OutOfRange::Below(offset, *fetching))),
             FollowerStep::Truncate(to) => {
                 let leader_end = match response {
-                    PartitionResponse::Diverging { .. } if request::is_tail_compacted(data) => log.end_offset(),
                     PartitionResponse::Diverging { end, .. } => end,
                     _ => to,
                 };
                 let leader_high_watermark = Offset(data.high_watermark);
                 let order = Truncation { to, leader_epoch: epoch, leader_end, leader_high_watermark };
-                if request::is_tail_compacted(data) {
-                    self.truncate_uncommitted(local, &partition, order);
-                } else {
-                    self.truncate_or_object(local, &partition, order);
-                }
+                self.truncate_or_object(local, &partition, order);
                 None
             }
             FollowerStep::Wait | FollowerStep::Stop => None,

@@ -88,8 +88,7 @@ pub fn partition_response(data: &PartitionData) -> PartitionResponse {
 }
 
 /// Returns true if the leader reports that its compaction has removed the offsets at which the follower's log ends, and
-/// that a later leader epoch follows. The two logs cannot be compared there. A leader that runs Ottla 0.4.0 also sends
-/// a diverging epoch in that case.
+/// that a later leader epoch follows. The two logs cannot be compared there.
 pub fn is_tail_compacted(data: &PartitionData) -> bool {
     data.unknown_tagged_fields.contains_key(&CompactedTail::TAG)
 }

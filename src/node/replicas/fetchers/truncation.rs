@@ -5,43 +5,18 @@ use std::time::Duration;
 
 use host::troubles::Trouble;
 use model::Offset;
-use replication::follower::{Cost, Follower, LogKind, Truncation};
+use replication::follower::{Cost, LogKind, Truncation};
 use replication::validate::Writers;
 use storage::log::Log;
 
 use super::{Cut, LeaderFetcher, LocalReplicas};
 use crate::partition::Partition;
-use crate::topic_settings::TopicSettings;
 
 /// Half of the time for which `ottla cluster health` warns that acknowledged records were lost. `Trouble::recurs` keeps
 /// a warning for twice the duration that it is given, so this warning stays for an hour.
 const HALF_OF_WARNING: Duration = Duration::from_secs(1_800);
 
 impl LeaderFetcher {
-    /// Handles an order to truncate that a leader on Ottla 0.4.0 sends although the logs may agree. Such a leader
-    /// reports a divergence if this log ends in a gap that the leader's compaction has left before a later leader
-    /// epoch. The follower keeps the records that it knows to be committed, and truncates only the later ones
-    /// (`storage/log/divergence.rs` explains why that is enough). But if the topic allows unclean elections or is
-    /// mirrored, committed records may be dropped too.
-    pub(super) fn truncate_uncommitted(&self, local: &LocalReplicas, partition: &Partition, order: Truncation) {
-        let config = local.metadata.config();
-        let settings =
-            local.metadata.with_image(|image| TopicSettings::of(&config, image, partition.id.topic.as_str()));
-        // If the topic allows unclean elections or is mirrored, even committed records can differ between replicas. So
-        // the logs may really diverge at the offsets that the leader has compacted away. Treat this as an ordinary
-        // order to truncate.
-        if settings.allows_unclean_election || kind_of(partition) == LogKind::Mirrored {
-            return self.truncate_or_object(local, partition, order);
-        }
-        let log = partition.log();
-        let committed = committed_end(&log);
-        if committed < log.end_offset() {
-            self.truncate(local, partition, order.leader_epoch, Cut::At(order.to.max(committed)));
-        } else {
-            self.update(partition, order.leader_epoch, Follower::keep_tail);
-        }
-    }
-
     pub(super) fn truncate_or_object(&self, local: &LocalReplicas, partition: &Partition, order: Truncation) {
         let epoch = order.leader_epoch;
         let kind = kind_of(partition);

@@ -17,8 +17,7 @@ schema! {
 
     /// An empty field that a leader adds to a partition in its Fetch response to a follower. It says that the leader
     /// cannot check the end of the follower's log: compaction has removed those offsets from the leader's log, and may
-    /// have hidden the start of a later epoch (`storage/log/divergence.rs`). A leader that runs Ottla 0.4.0 also tells
-    /// the follower to truncate to the first of the removed offsets.
+    /// have hidden the start of a later epoch (`storage/log/divergence.rs`).
     message CompactedTail versions 0-0, flexible 0+ {}
 
     /// Asks for [`ReplicaReports`], in a DescribeLogDirs request.
@@ -240,8 +239,8 @@ schema! {
         name: String, 0+;
         /// The number of replicas.
         replicas: i16, 0+;
-        /// True if the broker, as a leader, keeps committing records while the controller adds replicas, because it
-        /// does not count the new replicas towards `min.insync.replicas`.
+        /// Says that the broker, as a leader, keeps committing records while the controller adds replicas. Brokers
+        /// always set it, because a controller of Ottla 0.6.0 otherwise adds none below `min.insync.replicas`.
         commits_meanwhile: bool, 0+, tag 0;
     }
 }

@@ -78,8 +78,7 @@ schema! {
         leader_epoch: LeaderEpoch, 0+;
         /// The brokers whose pings have stopped.
         missed: Vec<MissedPings>, 0+;
-        /// This controller's `ottla.broker.silence.timeout.ms`; -1 if it has no such timeout, and 0 if its release does
-        /// not send this field.
+        /// This controller's `ottla.broker.silence.timeout.ms`; -1 if it has no such timeout.
         silence_timeout_ms: i64, 0+, tag 0;
         /// The newest version of the sender's claims that this controller honours; -1 if the sender is fenced.
         claims_version: i64, 0+, tag 1;

@@ -7,9 +7,6 @@ use wire::own_fields::NodeTroubles;
 
 use super::Obstacle;
 
-/// A broker of 0.5.0 has no field for lost schemas, and reports them only in these words.
-const LOST_SCHEMAS_IN_0_5_0: &str = "has schemas only in memory that are gone from _schemas";
-
 /// `troubles` has an entry for each broker that has responded.
 pub fn obstacles(troubles: &BTreeMap<i32, NodeTroubles>, stopping: &BTreeSet<i32>) -> Vec<Obstacle> {
     let mut obstacles = Vec::new();
@@ -34,7 +31,7 @@ fn missing_keys(troubles: &BTreeMap<i32, NodeTroubles>, stopping: &BTreeSet<i32>
 /// Returns an obstacle if the stop would lose the registry's schemas. If the topic `_schemas` was emptied, the schemas
 /// survive only in the memory of some brokers, and at least one of those brokers must keep running.
 fn lost_schemas(troubles: &BTreeMap<i32, NodeTroubles>, stopping: &BTreeSet<i32>) -> Option<Obstacle> {
-    let keepers = Vec::from_iter(troubles.iter().filter(|(_, it)| keeps_lost_schemas(it)).map(|(id, _)| *id));
+    let keepers = Vec::from_iter(troubles.iter().filter(|(_, it)| it.keeps_lost_schemas).map(|(id, _)| *id));
     if keepers.is_empty() || keepers.iter().any(|id| !stopping.contains(id)) {
         return None;
     }
@@ -46,14 +43,8 @@ fn lost_schemas(troubles: &BTreeMap<i32, NodeTroubles>, stopping: &BTreeSet<i32>
     Some(Obstacle::new("topic _schemas", message))
 }
 
-fn keeps_lost_schemas(reported: &NodeTroubles) -> bool {
-    reported.keeps_lost_schemas || reported.troubles.iter().any(|trouble| trouble.what == LOST_SCHEMAS_IN_0_5_0)
-}
-
 #[cfg(test)]
 mod tests {
-    use wire::own_fields::NodeTrouble;
-
     use super::*;
 
     /// Brokers 1 to 3 respond, and those in `affected` report `trouble`. Returns the subjects of the obstacles.
@@ -79,16 +70,5 @@ mod tests {
         assert_eq!(subjects(&trouble, &[1, 2], &[1, 3]), [""; 0]);
         assert_eq!(subjects(&trouble, &[1, 2], &[1, 2]), ["topic _schemas"]);
         assert_eq!(subjects(&trouble, &[], &[1, 2, 3]), [""; 0]);
-    }
-
-    #[test]
-    fn lost_schemas_also_count_on_a_broker_of_0_5_0() {
-        let reporting = |what: &str| {
-            let trouble = NodeTrouble { what: what.to_owned(), ..Default::default() };
-            NodeTroubles { troubles: vec![trouble], ..Default::default() }
-        };
-        let lost = reporting("has schemas only in memory that are gone from _schemas");
-        assert_eq!(subjects(&lost, &[1], &[1]), ["topic _schemas"]);
-        assert_eq!(subjects(&reporting("cannot load the coordinator of _schemas"), &[1], &[1]), [""; 0]);
     }
 }

@@ -154,7 +154,7 @@ fn report(request: &BrokerHeartbeatRequest) -> Option<BrokerReport> {
             .filter_map(|it| {
                 let topic = InternalTopic::named_or_schemas(&it.name)?;
                 let count = it.replicas.try_into().ok()?;
-                Some((topic, controller::WantedReplicas { count, commits_meanwhile: it.commits_meanwhile }))
+                Some((topic, count))
             })
             .collect_map(),
     })

@@ -33,10 +33,8 @@ pub(crate) struct Contact {
 /// A voter that responds to probes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Peer {
-    /// It runs a release that does not compare logs.
-    Older,
-    /// It compares logs.
-    Current,
+    /// It counts this node among the voters, and so compares logs with it.
+    Voter,
     /// It does not count this node, or this directory, among the voters.
     Stranger,
 }
@@ -79,7 +77,7 @@ impl Contact {
 
     pub(crate) fn on_probe(&mut self, peer: Peer, has_records: bool) {
         (self.probed, self.has_records) = (Some(Ok(peer)), has_records);
-        self.diverges &= peer == Peer::Current;
+        self.diverges &= peer == Peer::Voter;
     }
 
     /// Records a failed probe. The link is one-way if the voter's requests have kept arriving for `patience_ms`.
@@ -95,7 +93,7 @@ impl Contact {
 
     /// Returns true if the voter is known to compare logs.
     pub(crate) fn compares_logs(&self) -> bool {
-        matches!(self.probed, Some(Ok(Peer::Current)))
+        matches!(self.probed, Some(Ok(Peer::Voter)))
     }
 
     /// Returns true if the voter's journal ended with a synthetic entry at the latest probe; see [`super::ranking`].

@@ -5,9 +5,6 @@
 //! Introductions replace three of Kafka's mechanisms: an observer's Fetch to `controller.quorum.bootstrap.servers`, the
 //! endpoints in BeginQuorumEpoch, and UpdateRaftVoter. The voters of a static quorum introduce themselves only when
 //! `kraft.version` is upgraded.
-//!
-//! Introductions use a separate connection, because a controller of an earlier release closes the connection on which
-//! it receives one.
 
 use std::io;
 use std::sync::Arc;

@@ -125,10 +125,9 @@ pub(crate) enum Message {
         received: u64,
     },
     /// Checks that the receiver can be reached; see [`super::probes`]. It is encoded as a pre-vote for term 0, which no
-    /// candidate sends. A voter of an earlier release, which knows no probes, therefore responds with a
-    /// `PreVoteResponse`.
+    /// candidate sends.
     Probe,
-    /// Shows that the responder understands `Compare`, and describes its log.
+    /// Describes the responder's log.
     ProbeResponse {
         /// True if the responder counts the sender among the voters.
         is_voter: bool,
@@ -141,9 +140,7 @@ pub(crate) enum Message {
     /// Says who the sender is, and asks the same of the receiver, whichever node that is; see [`super::introductions`].
     Introduce(Introduction),
     IntroduceResponse(Introduction),
-    /// Asks a controller whose log diverges about the state of its cluster; see [`super::split`]. A controller of an
-    /// earlier release closes the connection when it gets this message, so the message is sent on a connection that
-    /// nothing else uses.
+    /// Asks a controller whose log diverges about the state of its cluster; see [`super::split`].
     Legitimacy,
     LegitimacyResponse(Legitimacy),
 }

@@ -234,11 +234,6 @@ impl Peers {
         Ok((envelope, message))
     }
 
-    /// Returns the size above which entries are sent to another voter in parts.
-    pub(super) fn whole_message_bytes(&self, target: ReplicaKey) -> usize {
-        if self.roster.route(target).accepts_parts(target.id) { self.link(target).message_bytes() } else { usize::MAX }
-    }
-
     /// Returns the measurements of the link to another voter.
     pub(crate) fn link(&self, target: ReplicaKey) -> LinkStats {
         self.state.lock().links.get(&target).copied().unwrap_or_default()

@@ -11,9 +11,6 @@
 //!   the logs diverge, this voter neither follows nor elects that leader. If the leader also has a majority without
 //!   this voter, this voter stops, with its log unchanged. The leader does not stop or step down just because one voter
 //!   refuses it, so a voter that returns with a different log cannot stop a working quorum.
-//!
-//! A voter of an earlier release takes a probe for a pre-vote, and denies it. Such a voter is never asked to compare
-//! logs.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -311,13 +308,13 @@ impl Probes {
         let patience_ms = self.peers.election.leader_timeout_ms(u64::MAX) / 2;
         self.peers.contact(node, |contact| match response {
             Ok(Message::ProbeResponse { is_voter, has_records, last }) => {
-                contact.on_probe(if is_voter { Peer::Current } else { Peer::Stranger }, has_records);
+                contact.on_probe(if is_voter { Peer::Voter } else { Peer::Stranger }, has_records);
                 contact.reported_last = Some(last);
                 Ok(is_voter.then_some(last))
             }
             Ok(_) => {
-                contact.on_probe(Peer::Older, false);
-                Ok(None)
+                contact.on_failed_probe(io::Error::from(io::ErrorKind::InvalidData).into(), patience_ms);
+                Err(MessageError::Refused)
             }
             Err(error) => {
                 contact.on_failed_probe(error.into(), patience_ms);

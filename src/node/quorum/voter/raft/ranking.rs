@@ -14,13 +14,8 @@
 //! - Node 3 cannot read an offset from a real id. So voter 2 [presents](last_entry_for) its log to node 3 as the
 //!   synthetic entry for offset 120.
 //!
-//! Neither step needs a new message or file. Voter 2 performs both steps, so node 3 may run an earlier release.
-//!
-//! A voter of release 0.5.0 or earlier compares only the ids. It would vote for node 3, and lose the records from
-//! offset 100 on. So node 3 sends its id with a [`lowered`] term, here 4, and a voter of the current release
-//! [restores](restore_term) the term. A voter of an earlier release then votes for node 3 only if it has no entry of
-//! term 5. If it has such an entry, these two nodes elect nobody until a third voter runs or the earlier release is
-//! upgraded.
+//! On the wire, node 3 sends its id with a [`lowered`] term, here 4, and the voter [restores](restore_term) the term.
+//! Voters of Ottla 0.6.0 send and expect that form.
 
 use std::cmp::Ordering;
 
@@ -69,9 +64,8 @@ pub(super) async fn last_entry_for(
     }
 }
 
-/// Lowers the term in the id of a synthetic entry (the placeholder for a whole log) by one. A voter of an earlier
-/// release compares only ids. It then ranks this entry below all real entries of the original term, and above those of
-/// earlier terms. Returns the id of a real entry unchanged.
+/// Lowers the term in the id of a synthetic entry (the placeholder for a whole log) by one.
+/// Returns the id of a real entry unchanged.
 fn lowered(id: LogId) -> LogId {
     match (synthetic_position(id), term(&id).checked_sub(1)) {
         (Some(_), Some(lower_term)) => log_id(lower_term, id.index),

@@ -25,7 +25,7 @@ impl Peers {
     /// Sends a leader's entries to another voter, and returns its response.
     pub(crate) async fn send_entries(&self, target: ReplicaKey, vote: Vote, message: &Message) -> io::Result<Message> {
         let bytes = self.encode(target.id, message);
-        if bytes.len() <= self.whole_message_bytes(target) {
+        if bytes.len() <= self.link(target).message_bytes() {
             return self.request(target, message, self.transfer_ms(bytes.len())).await;
         }
         let (transfer, total) = (host::random::below(u64::MAX), bytes.len());
