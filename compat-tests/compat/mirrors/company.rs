@@ -59,6 +59,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     old.run("quota set --client ottla-mirror consumer_byte_rate=20KiB")?;
     new.run(&format!("mirror create old --from {} --acls --refresh 1s", old.address()))?;
     eventually("the copy is complete", || new.run("mirror describe old --wait --max-wait 30s"))?;
+    add_acl_of_future_topics(&new)?;
     move_shop(&old, &new, &mut written)?;
     let new = new.restart()?;
     change_schemas_on_both_sides(&old, &new, &mut written)?;
@@ -109,6 +110,17 @@ fn found_company(old: &Site, written: &mut Written) -> Result<()> {
         written.expect("rates", &value);
     }
     old.wait_for_tier("clicks")
+}
+
+/// The mirror cannot tell the prefix `billing.` from one whose topics the source hides, so it only reports that ACL.
+fn add_acl_of_future_topics(new: &Site) -> Result<()> {
+    eventually("the ACL is reported", || {
+        let described = new.run("mirror describe old")?;
+        ensure!(described.contains("the right Create on the prefix billing."), "{described}");
+        Ok(())
+    })?;
+    let on = "--topic billing. --resource-pattern-type prefixed";
+    new.run(&format!("acl add --allow-principal User:billing {on} --operation Create")).map(drop)
 }
 
 /// Promotes the shop's topics and `_schemas`, but forgets the dead letter queue.

@@ -6,6 +6,10 @@
 //! `com.example.Order` as if the subject were a topic, and a prefix may be meant for topics that are created later. An
 //! ACL without a topic is copied only while the mirror is responsible for the subjects or topics that it may cover.
 //!
+//! But an ACL may only seem to cover no topic, because the source hides the topics that the mirror's login may not
+//! describe. Such an ACL belongs to another team. So an allowance without a topic needs evidence that it is meant for
+//! this mirror: a pattern of `--topics` selects its name, or it covers a copied subject.
+//!
 //! An ACL that covers only topics which the mirror is not copying would change rights that the mirror must leave alone.
 //! For example, a denial that locks old producers out of the source must not lock them out of the promoted topic here.
 //! The operator is told of the ACLs that are not copied, if they may matter here.
@@ -51,6 +55,8 @@ pub struct AclTopics<'a> {
     own: BTreeSet<&'a str>,
     /// The source's topics that the mirror does not select.
     unselected: BTreeSet<&'a str>,
+    /// The copied subjects that do not belong to a topic.
+    subjects: BTreeSet<&'a str>,
 }
 
 impl AclScope<'_> {
@@ -76,6 +82,7 @@ impl<'a> AclTopics<'a> {
             promoted: BTreeSet::new(),
             own: BTreeSet::new(),
             unselected: BTreeSet::new(),
+            subjects: BTreeSet::new(),
         }
     }
 
@@ -95,6 +102,15 @@ impl<'a> AclTopics<'a> {
     pub fn add_at_source(&mut self, name: &'a str) {
         if InternalTopic::named(name).is_some() || !self.filter.takes(name) {
             self.unselected.insert(name);
+        }
+    }
+
+    /// Adds a subject of the `_schemas` that the mirror copies.
+    pub fn add_subject(&mut self, name: &'a str) {
+        // `_schemas` is copied whole, so `hr.salaries-value` arrives even if the topic `hr.salaries` is hidden.
+        let belongs_to_topic = name.ends_with("-key") || name.ends_with("-value");
+        if !belongs_to_topic {
+            self.subjects.insert(name);
         }
     }
 
@@ -134,11 +150,11 @@ impl<'a> AclTopics<'a> {
         if scope.covers_any(&self.own) {
             return AclChoice::Report("it covers a topic here that does not belong to the mirror");
         }
-        self.choose_without_topic(scope)
+        self.choose_without_topic(scope, is_denial)
     }
 
     /// Decides on an ACL that covers no topic of either cluster, and so is meant for subjects or for future topics.
-    fn choose_without_topic(&self, scope: AclScope<'_>) -> AclChoice {
+    fn choose_without_topic(&self, scope: AclScope<'_>, is_denial: bool) -> AclChoice {
         if !self.copies_acls_without_topic {
             return AclChoice::Report("it covers no topic, and an earlier release has stored this mirror");
         }
@@ -154,7 +170,10 @@ impl<'a> AclTopics<'a> {
         if !self.has_schemas && !self.filter.takes(name) {
             return AclChoice::Report("it covers no topic, and the mirror does not select that name");
         }
-        AclChoice::Copy
+        if is_denial || self.filter.takes_explicitly(name) || scope.covers_any(&self.subjects) {
+            return AclChoice::Copy;
+        }
+        AclChoice::Report("it may be meant for topics that the source hides, and --topics does not select its name")
     }
 }
 
@@ -189,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn an_acl_is_copied_if_it_covers_a_running_copy_or_no_other_topic() {
+    fn a_denial_is_copied_if_it_covers_a_running_copy_or_no_other_topic() {
         let filter = filter();
         let topics = topics(&filter, true);
         for (scope, expected) in [
@@ -233,6 +252,7 @@ mod tests {
         ] {
             let mut topics = topics(&filter, true);
             topics.add_here("_schemas", state);
+            topics.add_subject("com.example.Order");
             for is_denial in [false, true] {
                 let found = outcome(&topics, Prefixed("com."), is_denial);
                 assert!(found.ends_with(expected), "{state:?}: {found}");
@@ -250,7 +270,32 @@ mod tests {
         assert!(outcome(&topics, Prefixed("com."), false).ends_with("does not select that name"));
         assert!(outcome(&topics, Literal("com.example.Order"), false).ends_with("does not select that name"));
         topics.add_here("_schemas", Some(State::Mirroring));
-        assert_eq!(outcome(&topics, Prefixed("com."), false), "copied");
+        assert_eq!(outcome(&topics, Prefixed("com."), true), "copied");
+    }
+
+    #[test]
+    fn an_allowance_without_a_topic_needs_a_pattern_or_a_subject_that_belongs_to_no_topic() {
+        for (include, for_later_topics) in [(vec![], false), (vec!["shop[.].*".into(), "_schemas".into()], true)] {
+            let filter = Selection { include, exclude: Vec::new() }.filter().unwrap();
+            let mut topics = AclTopics::new(&filter, true);
+            topics.add_here("_schemas", Some(State::Mirroring));
+            for subject in ["hr.salaries-value", "hr.salaries-key", "com.example.Order"] {
+                topics.add_subject(subject);
+            }
+            for (scope, is_copied) in [
+                (Prefixed("hr."), false),
+                (Literal("hr.salaries"), false),
+                (Literal("hr.salaries-value"), false),
+                (Prefixed("com.other."), false),
+                (Prefixed("com.example."), true),
+                (Literal("com.example.Order"), true),
+                (Prefixed("shop."), for_later_topics),
+            ] {
+                let expected = if is_copied { "copied" } else { "does not select its name" };
+                assert!(outcome(&topics, scope, false).ends_with(expected), "{scope:?}");
+                assert_eq!(outcome(&topics, scope, true), "copied", "{scope:?}");
+            }
+        }
     }
 
     #[test]

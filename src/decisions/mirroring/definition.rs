@@ -136,6 +136,11 @@ impl Filter {
         let matches = |patterns: &[Pattern]| patterns.iter().any(|pattern| pattern.matches(name));
         (self.include.is_empty() || matches(&self.include)) && !matches(&self.exclude)
     }
+
+    /// Returns true if a pattern selects the name, as opposed to the default of selecting all names.
+    pub fn takes_explicitly(&self, name: &str) -> bool {
+        !self.include.is_empty() && self.takes(name)
+    }
 }
 
 impl Definition {

@@ -206,7 +206,7 @@ impl State {
     }
 
     /// Returns the subjects whose full names begin with `prefix`.
-    pub(crate) fn subjects(&self, prefix: Subject) -> impl Iterator<Item = &Subject> {
+    pub fn subjects(&self, prefix: Subject) -> impl Iterator<Item = &Subject> {
         self.by_subject
             .keys_from(prefix.clone())
             .take_while(move |subject| subject.as_str().starts_with(prefix.as_str()))

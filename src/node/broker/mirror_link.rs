@@ -7,13 +7,29 @@ use controller_server::Controllers;
 use host::task::BoxFuture;
 use kafka_protocol::messages::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};
 use mirroring::Definition;
+use registry::Subject;
+use replicas::{MetadataCache, ReplicaManager};
 
 use crate::internal_topics::controller;
-use crate::schema_registry::SchemaRegistry;
+use crate::peers::Connector;
+use crate::schema_registry::{SchemaRegistry, SchemasCopy};
 
 pub struct MirrorLink {
-    pub controllers: Arc<Controllers>,
-    pub registry: Option<Arc<SchemaRegistry>>,
+    controllers: Arc<Controllers>,
+    metadata: Arc<MetadataCache>,
+    registry: Option<Arc<SchemaRegistry>>,
+    schemas: Arc<SchemasCopy>,
+}
+
+impl MirrorLink {
+    pub fn new(connector: &Connector, replicas: &ReplicaManager, registry: Option<Arc<SchemaRegistry>>) -> Self {
+        let schemas = match &registry {
+            Some(registry) => registry.schemas(),
+            // Another broker may serve the registry. This copy stays empty unless a mirror asks for the subjects.
+            None => Arc::new(SchemasCopy::new(connector, replicas.partitions.clone())),
+        };
+        Self { controllers: connector.controllers.clone(), metadata: connector.metadata.clone(), registry, schemas }
+    }
 }
 
 fn unreachable(error: impl std::fmt::Display) -> ClientError {
@@ -44,5 +60,16 @@ impl mirrors::Link for MirrorLink {
 
     fn schema_contexts_without_room(&self) -> Vec<String> {
         self.registry.as_ref().map(|registry| registry.contexts_without_room()).unwrap_or_default()
+    }
+
+    fn runs_registry(&self) -> bool {
+        self.registry.is_some() || self.metadata.with_image(::controller::broker_with_registry).is_some()
+    }
+
+    fn schema_subjects(&self) -> BoxFuture<'_, Result<Vec<String>, ClientError>> {
+        Box::pin(async {
+            let view = self.schemas.current().await.map_err(|failure| ClientError::Connection(failure.message()))?;
+            Ok(view.state.subjects(Subject::default()).map(|subject| subject.as_str().to_owned()).collect())
+        })
     }
 }

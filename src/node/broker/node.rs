@@ -135,7 +135,7 @@ impl Node {
         let security = Arc::new(security);
         let registry =
             config.registry.clone().map(|config| SchemaRegistry::new(config, connector, &replicas, &security));
-        let link = MirrorLink { controllers: connector.controllers.clone(), registry: registry.clone() };
+        let link = MirrorLink::new(connector, &replicas, registry.clone());
         let mirrors = Mirrors::new(&replicas, connector.channel.clone(), Box::new(link));
         Arc::new_cyclic(|me: &Weak<Self>| {
             let share = Arc::new(Share::new(connector, replicas.clone(), me));

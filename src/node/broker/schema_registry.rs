@@ -28,7 +28,8 @@ use replicas::{Contacts, ReplicaManager};
 use tokio::sync::Semaphore;
 use wire::own_fields::{RegistryAnswer, RegistryCall};
 
-use self::copy::{SchemasCopy, View};
+pub use self::copy::SchemasCopy;
+use self::copy::View;
 pub use self::http::BoundRegistry;
 use self::job::{Failure, Job, success};
 use self::lane::Lane;
@@ -77,7 +78,7 @@ pub struct SchemaRegistry {
     connector: Connector,
     contacts: Arc<Contacts>,
     security: Arc<Security>,
-    copy: SchemasCopy,
+    copy: Arc<SchemasCopy>,
     writer: Writer,
     brokers: Pool,
     deciding: Arc<Semaphore>,
@@ -100,7 +101,7 @@ impl SchemaRegistry {
             connector: connector.clone(),
             contacts: replicas.contacts().clone(),
             security: security.clone(),
-            copy: SchemasCopy::new(connector, replicas.partitions.clone()),
+            copy: Arc::new(SchemasCopy::new(connector, replicas.partitions.clone())),
             writer: Writer::new(replicas.partitions.clone()),
             brokers: connector.pool("schema-registry"),
             deciding: Arc::new(Semaphore::new(MAX_DECIDING)),
@@ -263,6 +264,11 @@ impl SchemaRegistry {
     pub fn contexts_without_room(&self) -> Vec<String> {
         let state = self.copy.loaded().unwrap_or_default().state;
         state.contexts_without_room().into_iter().map(str::to_owned).collect()
+    }
+
+    /// Returns what this broker has read of `_schemas`.
+    pub fn schemas(&self) -> Arc<SchemasCopy> {
+        self.copy.clone()
     }
 
     fn address_of(&self, node: NodeId) -> Option<Address> {

@@ -14,11 +14,12 @@ use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::{CreateAclsRequest, DescribeAclsRequest};
 use metadata::Image;
 use mirroring::{AclChoice, AclScope, AclTopics, Filter, Notice, State, Subject, Tag};
+use model::InternalTopic;
 use model::acl::{AclOperation, AclPermissionType, PatternType, ResourceType};
 use sorting::{Collect as _, Order as _};
 
 use crate::source::Listing;
-use crate::{Mirror, Result, refused};
+use crate::{Mirror, Result, TIMEOUT, refused};
 
 /// The code that matches anything in an ACL filter.
 const ANY: i8 = 1;
@@ -200,10 +201,14 @@ impl Mirror {
         let there = all_of(source).await?;
         let present = all_of(here).await?;
         let groups = self.groups(source).await?;
+        let subjects = self.copied_subjects().await;
         let published = self.all.metadata.published();
         let group_filter = self.definition.settings.groups.filter().map_err(refused)?;
         let topic_filter = self.definition.settings.topics.filter().map_err(refused)?;
-        let topics = self.acl_topics(&published.image, listing, &topic_filter);
+        let mut topics = self.acl_topics(&published.image, listing, &topic_filter);
+        for subject in &subjects {
+            topics.add_subject(subject);
+        }
         let choose = |acl: &AclCreation| {
             if is_on(acl, ResourceType::Topic) {
                 return topics.choose(scope(acl), is_denial(acl));
@@ -267,6 +272,21 @@ impl Mirror {
             create(here, missing).await?;
         }
         Ok(differences)
+    }
+
+    /// Returns the subjects that this mirror has copied. If they cannot be read, returns none: their allowances are then
+    /// reported until a later pass, and all other ACLs are still copied.
+    async fn copied_subjects(&self) -> Vec<String> {
+        let published = self.all.metadata.published();
+        let tag = Tag::of(&published.image, InternalTopic::Schemas.name());
+        let copies_schemas = tag.is_some_and(|tag| tag.mirror == self.name && !tag.state.has_ended());
+        if !copies_schemas {
+            return Vec::new();
+        }
+        match host::task::timeout(TIMEOUT, self.all.link.schema_subjects()).await {
+            Ok(Ok(subjects)) => subjects,
+            Ok(Err(_)) | Err(_) => Vec::new(),
+        }
     }
 
     fn acl_topics<'a>(&self, image: &'a Image, listing: &'a Listing, filter: &'a Filter) -> AclTopics<'a> {

@@ -81,6 +81,12 @@ pub trait Link: Send + Sync {
 
     /// Returns the contexts of the schema registry whose ids are too high to jump ahead when `_schemas` is promoted.
     fn schema_contexts_without_room(&self) -> Vec<String>;
+
+    /// Returns true if any broker of this cluster serves a schema registry.
+    fn runs_registry(&self) -> bool;
+
+    /// Reads this cluster's `_schemas` to its end, and returns the names of all subjects.
+    fn schema_subjects(&self) -> BoxFuture<'_, Result<Vec<String>>>;
 }
 
 /// The mirrors of one broker.

@@ -70,7 +70,11 @@ async fn acls_without_a_topic_are_copied_and_those_of_other_topics_are_named_wit
     here.ok("ottla topic create own.t -p 1");
     add("allow", "app", "com.example.");
     add("allow", "intruder", "own.");
-    here.ok(&format!("ottla mirror create m --from {} --acls --refresh 100ms", source.address()));
+    let create = format!("ottla mirror create m --from {} --acls --refresh 100ms", source.address());
+    here.ok(&create);
+    here.until("ottla mirror describe m", |shown| shown.contains("allows User:app the right Write on the prefix com."));
+    assert!(!here.ok("ottla acl list").contains("User:app"));
+    here.ok(&format!("{create} --replace --topics '.*'"));
     here.until("ottla acl list", |all| all.contains("User:app"));
     here.ok("ottla mirror describe m --wait && ottla mirror promote m --topic moved.t");
 
@@ -84,6 +88,63 @@ async fn acls_without_a_topic_are_copied_and_those_of_other_topics_are_named_wit
     }
     let all = here.ok("ottla acl list");
     assert!(!all.contains("intruder") && !all.contains("DENY"), "{all}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_allowance_follows_a_copied_subject_unless_that_belongs_to_a_topic() {
+    let source = Shell::start(&[AUTHORIZER[0], AUTHORIZER[1], REGISTRY[0]]).await;
+    // The subjects are known even to a broker that serves no registry.
+    let here = Shell::start(&AUTHORIZER).await;
+    for (user, prefix, subject) in [("app", "com.", "com.example.Order"), ("hr", "hr.", "hr.salaries-value")] {
+        source.ok(&register(&["a"]).replace("t-value", subject));
+        let on = format!("--topic {prefix} --resource-pattern-type prefixed --operation Write");
+        source.ok(&format!("ottla acl add --allow-principal User:{user} {on}"));
+    }
+    here.ok(&format!("ottla mirror create m --from {} --acls --refresh 100ms", source.address()));
+    here.until("ottla acl list", |all| all.contains("User:app"));
+    assert!(!here.ok("ottla acl list").contains("User:hr"));
+    here.until("ottla mirror describe m", |shown| shown.contains("allows User:hr") && !shown.contains("User:app"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mirror_that_leaves_the_schemas_behind_is_refused_where_a_registry_runs() {
+    let (source, here) = (Shell::start(&REGISTRY).await, Shell::start(&REGISTRY).await);
+    let create = |name: &str| format!("ottla mirror create {name} --from {}", source.address());
+    source.ok("ottla topic create t u -p 1");
+    here.ok(&format!("{} --topics u", create("early")));
+    source.ok(&register(&["a"]));
+    here.ok(&format!("{0} --topics u && {0} --topics u --replace --refresh 1s", create("early")));
+    for options in ["", "--dry-run", "--replace"] {
+        here.fails(&format!("{} --topics t {options}", create("m")), "`--topics _schemas`");
+    }
+
+    here.ok(&register(&["b"]));
+    let (code, said) = here.run(&create("m"));
+    assert!(code != 0 && said.contains("--without-schemas") && !said.contains("--topics"), "{said}");
+    here.ok(&format!("{} --topics t --without-schemas", create("m")));
+    assert!(here.ok("ottla mirror describe m --wait").contains("--without-schemas"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn schemas_that_came_from_a_source_serve_its_later_mirrors_and_no_others() {
+    let (source, here) = mirrored(&register(&["a"]), &REGISTRY).await;
+    let stranger = Shell::start(&REGISTRY).await;
+    stranger.ok(&register(&["b"]));
+    let create = |from: &Shell| format!("ottla mirror create later --from {} --topics t --dry-run", from.address());
+    for step in ["describe m --wait", "failover m", "delete m"] {
+        here.ok(&format!("ottla mirror {step}"));
+        here.ok(&create(&source));
+        here.fails(&create(&stranger), "the source has schemas that the mirror will not copy");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_source_that_hides_its_schemas_counts_as_having_some() {
+    let source = Shell::start(&[AUTHORIZER[0], ("allow.everyone.if.no.acl.found", "true")]).await;
+    let here = Shell::start(&REGISTRY).await;
+    source.ok("ottla acl add --allow-principal User:registry --topic _schemas --operation All");
+    let create = format!("ottla mirror create m --from {} --dry-run", source.address());
+    here.until(&format!("! {create}"), |said| said.contains("the source may have schemas"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
