@@ -184,6 +184,11 @@ impl Node {
         node
     }
 
+    /// Returns true if the node's own settings make it sync every batch.
+    pub fn syncs_by_default(&self) -> bool {
+        self.shape.settings.contains(&("log.flush.interval.messages", 1))
+    }
+
     fn config(&self, is_controller: bool) -> NodeConfig {
         let text = config(self.id, &self.shape, is_controller.then(|| self.controller_port.load(Relaxed)));
         NodeConfig::from_text(&text, &[]).expect("the simulation's settings are valid")

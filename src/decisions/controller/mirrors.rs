@@ -68,12 +68,19 @@ impl Controller {
                 Ok(Vec::new())
             }
             Change::Move { mirror, topics, to } => move_to(image, &mirror, &topics, to),
-            Change::Open { mirror, topics, ends, aborted } => {
+            Change::Open { mirror, topics, ends, aborted, configs } => {
                 let mut records = Vec::new();
                 for (name, epochs) in &topics {
                     let ends = ends.get(name).map(Vec::as_slice).unwrap_or_default();
                     let aborted = aborted.get(name).map(Vec::as_slice).unwrap_or_default();
-                    records.extend(open(image, &mirror, name, epochs, ends, aborted));
+                    let opening = open(image, &mirror, name, epochs, ends, aborted);
+                    // The configs come first, so that they apply to the first record that a producer writes.
+                    if !opening.is_empty()
+                        && let Some(configs) = configs.get(name)
+                    {
+                        records.extend(self.raise_durability(image, name, configs, failures));
+                    }
+                    records.extend(opening);
                 }
                 Ok(records)
             }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Definition, State};
+use crate::{Definition, Durability, State};
 
 /// A change to the metadata. The first field of each variant is the name of the mirror.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,7 +57,8 @@ pub enum Change {
     /// Opens stopping topics for writes. `topics` lists, for each partition, the leader epoch in which its stop record
     /// was written. A topic is opened only if none of these epochs has changed since. `ends` has the offsets at which
     /// the copied records end. `aborted` has the partitions that get a [`Mark::Aborted`](crate::Mark::Aborted), each
-    /// with the offset for that mark.
+    /// with the offset for that mark. `configs` has the [`StricterConfigs`](crate::StricterConfigs) that the topics
+    /// get, as far as the cluster's rules allow.
     Open {
         mirror: String,
         topics: Vec<(String, Vec<i32>)>,
@@ -65,6 +66,8 @@ pub enum Change {
         ends: BTreeMap<String, Vec<i64>>,
         #[serde(default)]
         aborted: BTreeMap<String, Vec<(i32, i64)>>,
+        #[serde(default)]
+        configs: BTreeMap<String, config::Settings>,
     },
 }
 
@@ -119,4 +122,7 @@ pub struct TopicCopy {
     /// The id of the existing copy, if it is to be replaced by an empty topic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<String>,
+    /// The durability of the source's topic, to be stored in the copy's tag.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_durability: Option<Durability>,
 }

@@ -12,7 +12,8 @@ use sorting::Collect as _;
 pub use brokers::{CombinedConfigs, combine_configs};
 pub use tiers::tier_warning;
 
-/// The prefixes of the configs that are never copied, because they concern a cluster's own replicas and disks.
+/// The prefixes of the configs that a running copy does not take, because they concern a cluster's own replicas and
+/// disks. The module `durability` decides which of them the copy gets when its mirror stops.
 const LOCAL: [&str; 7] = ["min.insync.", "unclean.", "leader.", "follower.", "flush.", "preallocate", "internal."];
 /// The prefixes of the configs for tiered storage. A new topic takes all of them, if this cluster has tiered storage.
 /// The module `tiers` decides about later changes.
@@ -96,7 +97,7 @@ pub fn independent_changes(changes: &BTreeMap<String, Option<String>>) -> Vec<BT
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
     pub fn pairs(text: &str) -> Settings {

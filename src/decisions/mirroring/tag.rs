@@ -6,6 +6,8 @@ use metadata::{Image, Topic};
 use model::{Timestamp, TopicId};
 use serde::{Deserialize, Serialize};
 
+use crate::Durability;
+
 /// The state of a mirrored topic. A mirror has such a state too, which says whether it takes on new topics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -38,7 +40,7 @@ impl State {
 }
 
 /// The value of [`Tag::KEY`], stored as
-/// `MIRROR,STATE,SOURCE_TOPIC_ID,SINCE,HORIZON,MAY_LACK_DELETES[,orphan][,second-hand]`.
+/// `MIRROR,STATE,SOURCE_TOPIC_ID,SINCE,HORIZON,MAY_LACK_DELETES[,orphan][,second-hand][,durability=DURABILITY]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tag<'a> {
     /// The name of the mirror.
@@ -60,6 +62,9 @@ pub struct Tag<'a> {
     /// True if the source's topic was seen to be both compacted and another mirror's copy. Any gap in its offsets may
     /// then hide a tombstone that the other mirror has missed.
     pub is_second_hand: bool,
+    /// The durability of the source's topic, when its configs were last read. An earlier release drops it whenever it
+    /// changes the tag.
+    pub source_durability: Option<Durability>,
 }
 
 impl<'a> Tag<'a> {
@@ -75,9 +80,20 @@ impl<'a> Tag<'a> {
         let mut time = || Timestamp(parts.next().and_then(|ms| ms.parse().ok()).unwrap_or(0));
         let (since, horizon, may_lack_deletes) = (time(), time(), parts.next() == Some("true"));
         let is_orphan = parts.clone().any(|flag| flag == "orphan");
-        let is_second_hand = parts.any(|flag| flag == "second-hand");
+        let is_second_hand = parts.clone().any(|flag| flag == "second-hand");
+        let source_durability = parts.find_map(|flag| flag.strip_prefix("durability=")).and_then(Durability::parse);
         let state = state.unwrap_or(State::Paused);
-        Some(Self { mirror, state, source_id, since, horizon, may_lack_deletes, is_orphan, is_second_hand })
+        Some(Self {
+            mirror,
+            state,
+            source_id,
+            since,
+            horizon,
+            may_lack_deletes,
+            is_orphan,
+            is_second_hand,
+            source_durability,
+        })
     }
 
     /// Returns the topics of all mirrors.
@@ -98,7 +114,17 @@ impl<'a> Tag<'a> {
 
 impl fmt::Display for Tag<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { mirror, state, source_id, since, horizon, may_lack_deletes, is_orphan, is_second_hand } = self;
+        let Self {
+            mirror,
+            state,
+            source_id,
+            since,
+            horizon,
+            may_lack_deletes,
+            is_orphan,
+            is_second_hand,
+            source_durability,
+        } = self;
         let orphan = if *is_orphan { ",orphan" } else { "" };
         let second_hand = if *is_second_hand { ",second-hand" } else { "" };
         write!(
@@ -107,6 +133,10 @@ impl fmt::Display for Tag<'_> {
             state.name(),
             since.0,
             horizon.0
-        )
+        )?;
+        match source_durability {
+            Some(durability) => write!(f, ",durability={durability}"),
+            None => Ok(()),
+        }
     }
 }

@@ -274,8 +274,8 @@ impl Mirror {
         Ok(differences)
     }
 
-    /// Returns the subjects that this mirror has copied. If they cannot be read, returns none: their allowances are then
-    /// reported until a later pass, and all other ACLs are still copied.
+    /// Returns the subjects that this mirror has copied. If they cannot be read, returns none: their allowances are
+    /// then reported until a later pass, and all other ACLs are still copied.
     async fn copied_subjects(&self) -> Vec<String> {
         let published = self.all.metadata.published();
         let tag = Tag::of(&published.image, InternalTopic::Schemas.name());

@@ -29,6 +29,7 @@ mod calls;
 mod companions;
 mod comparison;
 mod copier;
+mod durability;
 mod fetcher;
 mod groups;
 mod notes;

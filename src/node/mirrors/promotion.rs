@@ -68,13 +68,17 @@ impl Mirror {
             survey.keep_only(&names);
         }
         let topic_warnings = std::mem::take(&mut survey.warnings);
+        let durability = self.plan_durability(&survey)?;
         // The obstacles that a dry run finds, and that stopping the applications would not remove.
         let mut lasting = Vec::new();
         let mut reasons = Vec::new();
         if is_dry_run {
             lasting = texts(self.topic_obstacles(survey).await?);
+            lasting.extend(durability.obstacles.clone());
+            lasting.extend(self.raise_durability(&durability, true).await?);
         } else {
             reasons = self.copy_topics(source, survey).await?;
+            reasons.extend(durability.obstacles.clone());
         }
         let partitions = self.partitions_at_source(&listing, &topics)?;
         let ends = source_offsets(source, &partitions, LATEST, false).await?;
@@ -92,6 +96,7 @@ impl Mirror {
         let here = &mut self.all.own_cluster().await?;
         let mut warnings = texts(status::lacking_deletes(&copies).chain(status::skips(&copies)));
         warnings.extend(shortened(texts(topic_warnings)));
+        warnings.extend(shortened(durability.warnings.clone()));
         warnings.extend(texts(write_pauses::warnings(here, &copies).await));
         let acls = self.copy_acls(source, here, &listing, &BTreeSet::new(), is_dry_run).await?;
         warnings.extend(texts(acls.uncopied()));
@@ -138,6 +143,9 @@ impl Mirror {
         if is_dry_run {
             let obstacles = rehearsal::obstacles(lasting, reasons);
             return Ok(Answer::Verdict(Verdict { obstacles, warnings }));
+        }
+        if reasons.is_empty() {
+            reasons = self.raise_durability(&durability, false).await?;
         }
         if !reasons.is_empty() {
             return Ok(Answer::Waiting(shortened(reasons)));

@@ -114,6 +114,7 @@ impl Mirror {
             status.add_problem(problem);
         }
         status.warnings.extend(skips(&status.topics));
+        status.warnings.extend(self.durability_warnings());
         status.warnings.extend(self.schema_id_warning(&status.topics));
         for topic in &status.topics {
             let has = |is_so: fn(&Progress) -> bool| topic.partitions.iter().flatten().any(|it| is_so(&it.progress));

@@ -98,7 +98,11 @@ async fn open(mirror: &Mirror) -> Result<()> {
         topics.push((topic.name, stopped.iter().map(|it| it.leader_epoch).collect()));
     }
     if !topics.is_empty() {
-        mirror.all.change(Change::Open { mirror: mirror.name.clone(), topics, ends, aborted }).await?;
+        let configs = mirror.configs_at_opening();
+        let change = Change::Open { mirror: mirror.name.clone(), topics, ends, aborted, configs };
+        for (topic, problem) in mirror.all.change(change).await? {
+            tracing::warn!(mirror = mirror.name, topic, problem, "a topic was opened without its source's durability");
+        }
     }
     Ok(())
 }

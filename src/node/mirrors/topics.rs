@@ -1,13 +1,16 @@
 //! Keeps the topics in this cluster in line with those of the source. A copy is emptied only by an order to refill it.
 
+use std::collections::BTreeMap;
+
 use client::ClientError;
 use client::cluster::Cluster;
 use config::{Resource, Settings, automatic};
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use metadata::{ConfigResource, Image};
 use mirroring::{
-    Change, CombinedConfigs, DELETE_RETENTION, Definition, Misfit, Notice, PlannedTopic, SourceConfigs, State, Subject,
-    Tag, TopicCopy, config_changes, forbidding_rule, independent_changes, is_compacted_copy, tier_warning,
+    Change, CombinedConfigs, DELETE_RETENTION, Definition, Durability, Misfit, Notice, PlannedTopic, SourceConfigs,
+    State, Subject, Tag, TopicCopy, config_changes, forbidding_rule, independent_changes, is_compacted_copy,
+    tier_warning,
 };
 use model::acl::AclOperation;
 use model::{InternalTopic, TopicId, TopicName};
@@ -18,7 +21,7 @@ use crate::source_configs::ConfigReader;
 use crate::{Mirror, Result, refused};
 
 /// The number of topics in one request.
-const CHUNK: usize = 200;
+pub const CHUNK: usize = 200;
 
 /// The differences between the source's topics and those here.
 #[derive(Default)]
@@ -28,6 +31,8 @@ pub struct Survey {
     /// The copies that still have to be marked as second-hand (copies of a copy), each with its name and its id in this
     /// cluster.
     pub second_hand: Vec<(String, TopicId)>,
+    /// For each existing copy whose configs were compared, a change that only states the source's durability.
+    pub durabilities: Vec<TopicCopy>,
     /// Warnings about configs that do not simply follow the source's.
     pub warnings: Vec<Notice>,
 }
@@ -44,6 +49,7 @@ impl Survey {
     pub fn keep_only(&mut self, names: &[String]) {
         self.topics.retain(|it| names.contains(&it.name));
         self.changes.retain(|it| names.contains(&it.name));
+        self.durabilities.retain(|it| names.contains(&it.name));
         self.second_hand.retain(|(name, _)| names.contains(name));
         self.warnings.retain(|it| matches!(&it.subject, Subject::Topic(name) if names.contains(name)));
     }
@@ -122,6 +128,10 @@ impl Mirror {
                     survey.second_hand.push((name.to_string(), here.id));
                 }
                 let copy = self.copy_of(image, &defaults, topic, &configs);
+                if let Some(here) = image.topic(name) {
+                    let partitions = here.partitions.size() as i32;
+                    survey.durabilities.push(TopicCopy { partitions, configs: BTreeMap::new(), ..copy.clone() });
+                }
                 if !copy.configs.is_empty() || image.topic(name).is_none_or(|here| here.partitions.size() < partitions)
                 {
                     survey.changes.push(copy);
@@ -190,6 +200,7 @@ impl Mirror {
             horizon_ms: now_ms - kept_ms.and_then(|ms| ms.parse().ok()).unwrap_or(0),
             configs: config_changes(&node, defaults, &name, configs, current.as_ref()),
             replaces: None,
+            source_durability: Some(Durability::new(at_source, configs)),
         }
     }
 
@@ -283,6 +294,7 @@ impl Mirror {
             self.copy_configs_apart(topics).await?;
             problems.extend(failures.iter().map(|(topic, problem)| refusal_notice(topic, problem)));
         }
+        self.store_durabilities(survey.durabilities).await?;
         Ok((problems, has_changed))
     }
 

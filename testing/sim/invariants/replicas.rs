@@ -412,7 +412,10 @@ fn check_synced(node: &Node, partition: &Partition, state: State, has_committed:
     let synced = log.recovery_point().0.max(state.local_start);
     let config = log.config();
     let is_lone_coordinator = partition.id.topic.is_internal() && !config.is_replicated && config.syncs_alone;
-    let syncs_each_batch = config.flush_messages == 1 || (is_lone_coordinator && has_committed);
+    // A copy gets its source's `flush.messages` when the mirror stops, and by then has committed unsynced records.
+    let may_be_set_late = partition.id.topic.as_str() == TOPIC && !node.syncs_by_default();
+    let has_setting = config.flush_messages == 1 && !may_be_set_late;
+    let syncs_each_batch = has_setting || (is_lone_coordinator && has_committed);
     if state.isr_size > 0 && syncs_each_batch && state.high_watermark > synced {
         let evidence = format!("{} on node {} is synced up to {synced}: {state:?}", partition.id, node.id);
         journal.violate("a record is committed before its sync", evidence);

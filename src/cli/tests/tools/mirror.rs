@@ -1,6 +1,7 @@
 //! `ottla mirror`, between two brokers.
 
 mod belongings;
+mod durability;
 mod groups;
 mod restores;
 mod settings;

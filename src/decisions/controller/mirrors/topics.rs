@@ -1,7 +1,7 @@
 //! Creates and changes the topics of a mirror. The same checks apply as for topics that clients create or change.
 
 use metadata::{ConfigResource, Image, Record};
-use mirroring::{Changed, DELETE_RETENTION, Definition, Refusal, State, Tag, TopicCopy, is_state_key};
+use mirroring::{Changed, DELETE_RETENTION, Definition, Refusal, State, Tag, TopicCopy, chosen_config, is_state_key};
 use model::{Timestamp, TopicId};
 use sorting::Collect as _;
 
@@ -38,9 +38,9 @@ impl Controller {
                 }
                 Some(tag) if tag.state == State::Mirroring && !tag.is_replaced_by(source_id) => {
                     self.change_copy(image, topic, seed).map(|mut records| {
-                        if topic.configs.contains_key(DELETE_RETENTION) {
-                            let horizon = tag.horizon.max(Timestamp(topic.horizon_ms));
-                            records.push(tag_record(&topic.name, Some(Tag { horizon, ..tag })));
+                        let changed = changed_tag(tag, topic);
+                        if changed != tag {
+                            records.push(tag_record(&topic.name, Some(changed)));
                         }
                         records
                     })
@@ -139,6 +139,9 @@ impl Controller {
                 new_partitions(image, &low_on_space, &wanted, MAX_RECORDS, &mut random, &mut self.partition_quota)?;
             return Ok(new.into_iter().map(Record::from).collect());
         }
+        if topic.configs.is_empty() {
+            return Ok(Vec::new());
+        }
         let changes = topic
             .configs
             .iter()
@@ -146,6 +149,42 @@ impl Controller {
         let records = self.alter_resource(image, &ConfigResource::topic(&topic.name), &changes.collect_map(), false)?;
         Ok(self.with_cleared_elr(image, records))
     }
+
+    /// Returns the records that give a topic the configs for its source's durability. A config that is refused goes to
+    /// `failures`, and holds up neither the others nor the failover.
+    pub(super) fn raise_durability(
+        &mut self,
+        image: &Image,
+        topic: &str,
+        configs: &config::Settings,
+        failures: &mut Changed,
+    ) -> Vec<Record> {
+        let mut records = Vec::new();
+        for (key, value) in configs {
+            // A client may have set the config since the broker chose this value.
+            if chosen_config(image, topic, key).is_some() {
+                continue;
+            }
+            let change = [(key.as_str(), ConfigOperation::Set(value))].collect_map();
+            match self.alter_resource(image, &ConfigResource::topic(topic), &change, false) {
+                Ok(more) => records.extend(more),
+                Err(error) => failures.push((topic.to_owned(), Refusal::from(error).message)),
+            }
+        }
+        self.with_cleared_elr(image, records)
+    }
+}
+
+/// Returns the tag of an existing copy after a change.
+fn changed_tag<'a>(mut tag: Tag<'a>, topic: &TopicCopy) -> Tag<'a> {
+    if topic.configs.contains_key(DELETE_RETENTION) {
+        tag.horizon = tag.horizon.max(Timestamp(topic.horizon_ms));
+    }
+    // A broker of an earlier release sends no durability.
+    if topic.source_durability.is_some() {
+        tag.source_durability = topic.source_durability;
+    }
+    tag
 }
 
 fn new_tag<'a>(mirror: &'a str, state: State, topic: &TopicCopy) -> Tag<'a> {
@@ -158,5 +197,6 @@ fn new_tag<'a>(mirror: &'a str, state: State, topic: &TopicCopy) -> Tag<'a> {
         may_lack_deletes: false,
         is_orphan: false,
         is_second_hand: false,
+        source_durability: topic.source_durability,
     }
 }

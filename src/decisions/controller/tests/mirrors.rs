@@ -48,6 +48,7 @@ fn define_and_copy(script: &mut Script, replication_factor: i16) {
         horizon_ms: 0,
         configs,
         replaces: None,
+        source_durability: None,
     }];
     change(script, Change::Copy { mirror: mirror(), topics });
 }
@@ -80,6 +81,37 @@ fn a_copy_gets_at_least_the_default_number_of_replicas() {
     }
 }
 
+fn open(epoch: i32) -> Change {
+    open_with(epoch, &[])
+}
+
+fn open_with(epoch: i32, configs: &[(&str, &str)]) -> Change {
+    let configs = configs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+    let topics = vec![("t".into(), vec![epoch])];
+    Change::Open {
+        mirror: mirror(),
+        topics,
+        ends: [].into(),
+        aborted: [].into(),
+        configs: [("t".into(), configs)].into(),
+    }
+}
+
+#[test]
+fn a_topic_gets_stricter_configs_only_as_it_opens_and_keeps_those_that_a_client_has_set() {
+    let script = &mut mirrored_on(3);
+    send(script, "", alter(2, "t", &[("flush.messages", 0, Some("7"))]));
+    change(script, Change::Move { mirror: mirror(), topics: vec![], to: State::Stopping });
+    // An invalid value stands for one that a rule refuses.
+    let configs = [("flush.messages", "1"), ("flush.ms", "never"), ("min.insync.replicas", "3")];
+    for (epoch, expected, min_isr) in [(5, State::Stopping, None), (0, State::Stopped, Some("3"))] {
+        change(script, open_with(epoch, &configs));
+        assert_eq!(state(script), Some(expected));
+        assert_eq!(script.shard.latest().topic_config("t", "min.insync.replicas"), min_isr);
+        assert_eq!(script.shard.latest().topic_config("t", "flush.messages"), Some("7"));
+    }
+}
+
 fn state(script: &Script) -> Option<State> {
     Tag::of(script.shard.latest(), "t").map(|tag| tag.state)
 }
@@ -108,12 +140,6 @@ fn no_change_of_configs_ends_a_mirror() {
 #[test]
 fn a_topic_opens_only_in_the_epochs_of_its_stop_records_and_is_never_mirrored_again() {
     let script = &mut mirrored();
-    let open = |epoch| Change::Open {
-        mirror: mirror(),
-        topics: vec![("t".into(), vec![epoch])],
-        ends: [].into(),
-        aborted: [].into(),
-    };
     let move_to = |to| Change::Move { mirror: mirror(), topics: vec!["t".into()], to };
     for (next, expected) in [
         (Change::Raise { mirror: mirror(), epochs: vec![("t".into(), 0, 5)], producer_id: 7 }, Some(State::Mirroring)),
@@ -146,11 +172,7 @@ fn only_the_leader_of_a_running_copy_tells_what_it_skips_and_nothing_is_taken_ba
         (skip_deletes(0), 50, true),
         (Change::Move { mirror: mirror(), topics: vec![], to: State::Stopping }, 50, true),
         (skip(0, 60), 50, true),
-        (
-            Change::Open { mirror: mirror(), topics: vec![("t".into(), vec![0])], ends: [].into(), aborted: [].into() },
-            0,
-            true,
-        ),
+        (open(0), 0, true),
     ] {
         change(script, next.clone());
         let image = script.shard.latest();
@@ -210,7 +232,6 @@ fn a_diverged_copy_does_not_skip_until_its_leader_or_the_stop_removes_the_mark()
     let mark =
         |epoch, end| Change::Diverged { mirror: mirror(), ends: vec![(Leadership { epoch, ..leadership() }, end)] };
     let skip = || Change::Skip { mirror: mirror(), starts: vec![(leadership(), 50)], ends: vec![20] };
-    let topics = vec![("t".into(), vec![0])];
     for (next, expected_mark, expected_start) in [
         (mark(-1, Some(20)), None, 0),
         (mark(0, Some(20)), Some(20), 0),
@@ -220,7 +241,7 @@ fn a_diverged_copy_does_not_skip_until_its_leader_or_the_stop_removes_the_mark()
         (skip(), None, 50),
         (mark(0, Some(60)), Some(60), 50),
         (Change::Move { mirror: mirror(), topics: vec![], to: State::Stopping }, Some(60), 50),
-        (Change::Open { mirror: mirror(), topics, ends: [].into(), aborted: [].into() }, None, 0),
+        (open(0), None, 0),
     ] {
         change(script, next.clone());
         let image = script.shard.latest();
@@ -297,6 +318,7 @@ fn an_orphan_fits_no_topic_until_it_is_refilled_once() {
         horizon_ms: 0,
         configs: [].into(),
         replaces: Some(id(1).to_string()),
+        source_durability: None,
     };
     for new_id in [id(2), id(3)] {
         let epoch = heartbeat(script, 1).epoch;

@@ -7,8 +7,10 @@
 use std::collections::BTreeSet;
 
 use config::Settings;
+use config::automatic::MIN_ISR;
 
 use super::{SourceConfigs, VITAL};
+use crate::durability::FLUSH_MESSAGES;
 
 /// The configs for which a higher value keeps or accepts more records. A value of -1 means no limit.
 const LIMITS: [&str; 6] = [
@@ -51,8 +53,8 @@ impl CombinedConfigs {
 }
 
 /// Combines the answers of brokers, each of which comes with the broker's id. If the brokers disagree on a limit, the
-/// highest value wins. Any other config on which they disagree is left out, unless the copy is new. A new copy takes
-/// the value in the first answer.
+/// highest value wins, and for durability the strictest. Any other config on which they disagree is left out, unless
+/// the copy is new. A new copy takes the value in the first answer.
 pub fn combine_configs(answers: &[(i32, SourceConfigs)], is_new_copy: bool) -> CombinedConfigs {
     let mut keys = BTreeSet::new();
     for (_, configs) in answers {
@@ -61,6 +63,16 @@ pub fn combine_configs(answers: &[(i32, SourceConfigs)], is_new_copy: bool) -> C
     let mut combined = CombinedConfigs::default();
     for key in keys {
         let entries = Vec::from_iter(answers.iter().filter_map(|(broker, all)| Some((*broker, all.get(key)?))));
+        let values = entries.iter().map(|(_, entry)| *entry);
+        let strictest = match key.as_str() {
+            MIN_ISR => values.max_by_key(|(value, _)| as_limit(value)),
+            FLUSH_MESSAGES => values.min_by_key(|(value, _)| as_limit(value)),
+            _ => None,
+        };
+        if let Some(entry) = strictest {
+            combined.configs.insert(key.clone(), entry.clone());
+            continue;
+        }
         let (first_broker, first) = entries[0];
         let is_copied = VITAL.contains(&key.as_str()) || entries.iter().any(|(_, (_, is_own))| *is_own);
         let other = entries.iter().find(|(_, (value, _))| is_copied && !is_same_value(value, &first.0));
@@ -122,6 +134,12 @@ mod tests {
             combined.disagreements[1],
             "the source's brokers disagree on retention.ms: broker 1 has 9, and broker 2 has 10; the copy takes 10"
         );
+    }
+
+    #[test]
+    fn the_strictest_durability_wins() {
+        let strict = "min.insync.replicas=2 flush.messages=1";
+        assert_eq!(combine(["min.insync.replicas=1 flush.messages=9", strict], false).configs, source("", strict));
     }
 
     #[test]

@@ -303,6 +303,7 @@ mod tests {
             may_lack_deletes: false,
             is_orphan: false,
             is_second_hand: false,
+            source_durability: None,
         }
     }
 
