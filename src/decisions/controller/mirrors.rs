@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 
 use metadata::records::{BrokerFeature, PartitionRecord, ProducerIdsRecord};
 use metadata::{ConfigResource, Image, Record};
-use mirroring::{Change, Changed, Definition, Leadership, Mark, Refusal, State, Tag};
+use mirroring::{Change, Changed, Definition, Leadership, Mark, Refusal, SchemasOrigin, State, Tag};
 use model::{
-    BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, ProducerId, TopicId, TopicPartition,
+    BrokerEpoch, ErrorCode, InternalTopic, LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, ProducerId, TopicId,
+    TopicPartition,
 };
 
 use crate::configs::config_record;
@@ -237,6 +238,11 @@ fn delete(image: &Image, name: &str) -> Result<Vec<Record>, Refusal> {
     }
     let mut records = Vec::new();
     for (topic, _) in topics {
+        if topic.name.as_str() == InternalTopic::Schemas.name()
+            && let Some(origin) = SchemasOrigin::of(image)
+        {
+            records.push(topic_record(&topic.name, SchemasOrigin::KEY, Some(origin.to_text())));
+        }
         records.extend(marks::forget(image, &topic.name, &Mark::ALL));
         records.push(tag_record(&topic.name, None));
     }

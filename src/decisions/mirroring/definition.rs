@@ -34,6 +34,9 @@ pub struct Settings {
     pub copies_acls: bool,
     /// True if a copy that may have missed tombstones or markers is not compared with the source.
     pub skips_deleted: bool,
+    /// True if the creator has stated that the copied records need no schemas from this cluster's registry.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_no_schemas: bool,
     /// The limit on the rate at which each broker fetches from the source.
     pub max_bytes_per_second: Option<u64>,
     /// The replication factor of the copies. The default is the source's, capped at the number of brokers, but at least

@@ -19,6 +19,7 @@ mod notices;
 mod offsets;
 mod orders;
 mod rules;
+mod schemas_origin;
 mod second_hand;
 mod tag;
 mod write_pauses;
@@ -40,6 +41,7 @@ pub use orders::{
     Uncopied, Verdict,
 };
 pub use rules::{forbidding_rule, protecting_rule};
+pub use schemas_origin::SchemasOrigin;
 pub use second_hand::{describe_copy, is_compacted_copy, source_awaits_comparison};
 pub use tag::{State, Tag};
 pub use write_pauses::{FirstRecord, WritePauses, sampled_ages_ms};

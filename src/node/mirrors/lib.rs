@@ -31,6 +31,7 @@ mod comparison;
 mod copier;
 mod durability;
 mod fetcher;
+mod foreign_schemas;
 mod groups;
 mod notes;
 mod orders;

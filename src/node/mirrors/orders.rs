@@ -162,6 +162,10 @@ impl Mirrors {
         definition.source_cluster_id.clone_from(&listing.cluster_id);
         let mut survey = mirror.survey(source, &listing, true).await?;
         mirror.ask_rules(&mut survey);
+        let exists = self.metadata.with_image(|image| Definition::names(image).any(|known| known == name));
+        if !exists {
+            mirror.check_schemas(source, &survey.topics).await?;
+        }
         let mut plan = Plan { source_cluster_id: listing.cluster_id, topics: survey.topics, ..Plan::default() };
         match mirror.groups(source).await {
             Ok(groups) => plan.groups = groups.iter().map(|(_, group)| group.group_id.to_string()).collect(),

@@ -112,6 +112,7 @@ mod tests {
             groups,
             copies_acls: false,
             skips_deleted: false,
+            needs_no_schemas: false,
             max_bytes_per_second: None,
             replication_factor: None,
             refresh_ms: 100,

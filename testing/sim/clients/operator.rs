@@ -76,6 +76,7 @@ async fn create(client: &mut Client, brokers: &[i32], skips_deleted: bool) {
         groups: Selection::default(),
         copies_acls: false,
         skips_deleted,
+        needs_no_schemas: false,
         max_bytes_per_second: client.dice.one_in(4).then_some(16_384),
         replication_factor: None,
         refresh_ms: client.dice.pick(&[2_000, 5_000, 5_000]),

@@ -52,6 +52,12 @@ pub struct CreateArgs {
     /// source's partition again, and drops the deleted keys.
     #[arg(long)]
     skip_deleted: bool,
+    /// States that the copied records need no schemas from this cluster's registry.
+    ///
+    /// If this cluster runs a registry, a mirror that leaves the source's schemas behind is refused without this
+    /// option. The registry would decode the records with its own schemas of the same ids.
+    #[arg(long)]
+    without_schemas: bool,
     /// The most bytes per second that each broker may fetch from the source, such as 10MB.
     #[arg(long, value_name = "SIZE", value_parser = units::parse_size::<u64>)]
     throttle: Option<u64>,
@@ -68,7 +74,8 @@ pub struct CreateArgs {
     replace: bool,
     /// With --replace, changes only --from and --from-config, for example for a new password.
     #[arg(long, requires = "replace", conflicts_with_all = ["topics", "exclude_topics", "groups", "exclude_groups"])]
-    #[arg(conflicts_with_all = ["acls", "skip_deleted", "throttle", "replication_factor", "refresh"])]
+    #[arg(conflicts_with_all = ["acls", "skip_deleted", "without_schemas"])]
+    #[arg(conflicts_with_all = ["throttle", "replication_factor", "refresh"])]
     keep_options: bool,
     /// Only shows what would be copied. Exits with code 1 if something cannot be copied.
     #[arg(long)]
@@ -116,6 +123,7 @@ impl CreateArgs {
             groups: Selection { include: self.groups.clone(), exclude: self.exclude_groups.clone() },
             copies_acls: self.acls,
             skips_deleted: self.skip_deleted,
+            needs_no_schemas: self.without_schemas,
             max_bytes_per_second: self.throttle,
             replication_factor: self.replication_factor,
             refresh_ms: self.refresh.unsigned_abs(),

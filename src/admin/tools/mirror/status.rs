@@ -196,6 +196,7 @@ pub(super) fn options(settings: &mirroring::Settings) -> Vec<String> {
     }
     words.extend(settings.copies_acls.then(|| "--acls".to_owned()));
     words.extend(settings.skips_deleted.then(|| "--skip-deleted".to_owned()));
+    words.extend(settings.needs_no_schemas.then(|| "--without-schemas".to_owned()));
     words.extend(settings.max_bytes_per_second.map(|limit| format!("--throttle={limit}")));
     words.extend(settings.replication_factor.map(|factor| format!("--replication-factor={factor}")));
     words.push(format!("--refresh={}ms", settings.refresh_ms));

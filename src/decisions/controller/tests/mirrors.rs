@@ -26,6 +26,7 @@ fn define_and_copy(script: &mut Script, replication_factor: i16) {
         groups,
         copies_acls: false,
         skips_deleted: false,
+        needs_no_schemas: false,
         max_bytes_per_second: None,
         replication_factor: None,
         refresh_ms: 100,
