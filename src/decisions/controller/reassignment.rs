@@ -142,7 +142,10 @@ impl Controller {
         // If the new target adds nothing, keep the `adding` list of any reassignment already in progress, so that
         // cancelling still removes those replicas.
         if !adding.is_empty() {
-            change.adding = adding;
+            // Kafka forgets what the earlier reassignment was adding. But a replica that has not caught up must stay
+            // known as new. After an outage, its blank log would otherwise look like a lost disk, and stop the election.
+            let unfinished = without(&partition.adding_replicas, &partition.isr);
+            change.adding = Vec::from_iter(adding.into_iter().chain(unfinished).collect_set());
         }
         Ok(change.record(topic.id, index))
     }

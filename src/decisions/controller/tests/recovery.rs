@@ -318,3 +318,18 @@ fn an_operators_election_during_an_outage_leaves_a_fork_to_the_last_leader() {
     }
     assert_eq!(leader(script), 2);
 }
+
+#[test]
+fn a_replica_that_a_replaced_reassignment_was_adding_is_no_lost_disk() {
+    let script = &mut cluster(4);
+    send(script, "", create_with_min_isr_2(1, &[(0, &[4, 1])]));
+    reassign(script, Some(&[4, 3]));
+    reassign(script, Some(&[1, 2]));
+    (1..=4).for_each(|broker| fence(script, broker));
+    pass_seconds(script, 20, &[]);
+    (1..=4).for_each(|broker| restart(script, broker, 100 + broker as u8, false));
+    pass_seconds(script, 1, &[1, 2, 3, 4]);
+    (2..=4).for_each(|broker| report(script, broker, 0, 0));
+    report(script, 1, 9, 9);
+    assert_eq!(leader(script), 1);
+}
