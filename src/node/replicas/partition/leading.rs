@@ -228,8 +228,8 @@ impl Partition {
             Role::Follower { last_term }
                 if *last_term == leader_term && self.finishes_lone_syncs.load(Ordering::Relaxed) =>
             {
-                let is_synced = self.log().recovery_point() >= end_offset;
-                if is_synced { Some(Ok(())) } else { self.syncs.failure().map(Err) }
+                let is_committed = self.log().high_watermark() >= end_offset;
+                if is_committed { Some(Ok(())) } else { self.syncs.failure().map(Err) }
             }
             _ => Some(Err(ErrorCode::NotLeaderOrFollower)),
         }

@@ -53,8 +53,14 @@ impl Partition {
             flushed?;
         }
         let Role::Leader { leader, leader_term: current, .. } = &*role else {
-            // The leader state is gone, so it cannot ask for the sync of the appends that came during this one.
-            return if self.finishes_lone_syncs.load(Relaxed) { log.flush(log.end_offset()) } else { Ok(()) };
+            if self.finishes_lone_syncs.load(Relaxed) {
+                // The leader state is gone, so it can neither ask for the sync of the appends that came during this
+                // one, nor commit them.
+                let end = log.end_offset();
+                log.flush(end)?;
+                log.set_high_watermark(end);
+            }
+            return Ok(());
         };
         if *current != leader_term {
             return Ok(());
