@@ -83,6 +83,7 @@ impl NodeConfig {
             check_needs_no_tls(self, listener)?;
         }
         for (name, value) in self.layers.file.iter() {
+            check_swallows_nothing(self, name, value)?;
             let Some(line) = Line::read(self, name, value.trim()) else { continue };
             for listener in &self.listeners.all {
                 match line.key {
@@ -106,6 +107,26 @@ fn check_needs_no_tls(config: &NodeConfig, listener: &Listener) -> Result<(), Co
         "{name} has no effect without TLS, so the listener would admit clients without a certificate: write \
          {}:{protocol} in listener.security.protocol.map, or write {name}=none",
         listener.name
+    )))
+}
+
+/// Refuses a value that has swallowed the next line, because its own line ends with a backslash. That happens when the
+/// last entry of a list such as `super.users` is deleted.
+fn check_swallows_nothing(config: &NodeConfig, name: &str, value: &str) -> Result<(), ConfigError> {
+    let lacks_authorizer = config.server.authorizer_class_name.trim().is_empty();
+    let asks_for_no_certificate = |it: &Listener| it.protocol.has_tls() && config.client_auth(&it.name) != "required";
+    let lacks_certificates = config.listeners.all.iter().any(asks_for_no_certificate);
+    let value = value.replace(' ', "");
+    let swallowed = if lacks_authorizer && value.contains(&format!("{AUTHORIZER}=")) && value.ends_with("Authorizer") {
+        AUTHORIZER
+    } else if lacks_certificates && value.ends_with(&format!("{CLIENT_AUTH}=required")) {
+        CLIENT_AUTH
+    } else {
+        return Ok(());
+    };
+    Err(ConfigError::Rule(format!(
+        "the line with {swallowed} has no effect, because it continues the value of {name}: delete the backslash at the \
+         end of the line before it"
     )))
 }
 
@@ -140,8 +161,10 @@ impl<'a> Line<'a> {
         if value.is_empty() || is_in_force(config, name) {
             return None;
         }
-        // Confluent's HTTP servers spell the key out, and their settings get copied.
-        let lower = name.to_lowercase().replace("client.authentication", "client.auth");
+        // A container's variable gets copied into the file, and so does the key that Confluent's HTTP servers spell out.
+        let bare = name.trim_start_matches("KAFKA_").trim_start_matches("CFG_");
+        let lower = bare.to_lowercase().replace("client.authentication", "client.auth");
+        let lower = lower.replace("client.auth.required", "client.auth");
         let words = Vec::from_iter(lower.split(['.', '_']));
         // We do not know where the prefix ends, so take the end of the name that is closest to a key.
         let mut closest = None;

@@ -25,6 +25,9 @@ fn a_restriction_without_effect_is_refused_until_the_named_line_is_written() {
         ("listener.name.clients.authorizer.class.name=x.StandardAuthorizer", AUTHORIZER),
         ("allow.everyone.if.no.acl.found=false", AUTHORIZER),
         ("ssl.client.auht=required", "ssl.client.auth=required"),
+        ("KAFKA_SSL_CLIENT_AUTH=required", "ssl.client.auth=required"),
+        ("KAFKA_CFG_LISTENER_NAME_CLIENTS_SSL_CLIENT_AUTH=required", REQUIRED),
+        ("ssl.client.auth.required=true", "ssl.client.auth=required"),
         ("ssl.client.authentication=REQUIRED ssl.client.auth=requested", "ssl.client.auth=required"),
         ("listener.name.CLIENTS.ssl.client.auth=required ssl.client.auth=none", REQUIRED),
         ("listener.name.clients.ssl.clientauth=required", REQUIRED),
@@ -51,6 +54,15 @@ fn a_restriction_without_effect_is_refused_until_the_named_line_is_written() {
         let error = node(lines).check_restrictions().expect_err(lines).to_string();
         assert!(error.contains(&format!("write {to_write}")), "{lines}: {error}");
         assert_eq!(node(&format!("{lines} {to_write}")).check_restrictions(), Ok(()), "{lines}");
+    }
+}
+
+#[test]
+fn a_restriction_that_continues_the_line_before_it_is_refused() {
+    for line in [AUTHORIZER, REQUIRED] {
+        let error = node(&format!("super.users=User:a;\\ {line}")).check_restrictions().expect_err(line).to_string();
+        assert!(error.contains("continues the value of super.users: delete the backslash"), "{error}");
+        assert_eq!(node(&format!("super.users=User:a; {line}")).check_restrictions(), Ok(()), "{line}");
     }
 }
 
