@@ -2,6 +2,7 @@
 //! object by which brokers recognize their store.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use bytes::Bytes;
 use host::task::compiled_once;
@@ -36,7 +37,7 @@ impl RemoteStore {
     /// The store failed.
     #[compiled_once]
     pub async fn has_manifest(&self, segment: &RemoteSegment) -> Result<bool, StoreError> {
-        Ok(self.look_up(&self.key(segment, MANIFEST)?, None).await?.is_some())
+        Ok(self.look_up(&self.key(segment, MANIFEST)?, None, None).await?.is_some())
     }
 
     /// Returns true if the store has all three objects of a segment: the manifest, the indexes, and the records up to
@@ -44,17 +45,25 @@ impl RemoteStore {
     ///
     /// # Errors
     /// The store failed.
-    #[compiled_once]
     pub async fn has(&self, segment: &RemoteSegment) -> Result<bool, StoreError> {
+        self.has_within(segment, None).await
+    }
+
+    /// As [`Self::has`]. If there is a `limit`, each of the three reads gets that much time, including its retries.
+    ///
+    /// # Errors
+    /// The store failed, or a read took too long.
+    #[compiled_once]
+    pub async fn has_within(&self, segment: &RemoteSegment, limit: Option<Duration>) -> Result<bool, StoreError> {
         let key = self.key(segment, MANIFEST)?;
-        let Some(bytes) = self.look_up(&key, None).await? else { return Ok(false) };
+        let Some(bytes) = self.look_up(&key, None, limit).await? else { return Ok(false) };
         let manifest = Manifest::parse(&key, &bytes).map_err(|error| self.masked(error))?;
         let records = manifest.blocks().checked_sub(1).map(|last| manifest.stored(last)).unwrap_or_default();
         for (suffix, range) in [(LOG, records), (INDEXES, manifest.index(IndexKind::LeaderEpoch))] {
             if range.is_empty() {
                 continue;
             }
-            let last_byte = self.look_up(&self.key(segment, suffix)?, Some(range.end - 1..range.end)).await?;
+            let last_byte = self.look_up(&self.key(segment, suffix)?, Some(range.end - 1..range.end), limit).await?;
             if last_byte.is_none_or(|bytes| bytes.is_empty()) {
                 return Ok(false);
             }
@@ -68,7 +77,7 @@ impl RemoteStore {
     /// The store failed.
     #[compiled_once]
     pub async fn has_mark(&self, id: &str) -> Result<bool, StoreError> {
-        Ok(self.look_up(&self.mark_key(id), None).await?.is_some())
+        Ok(self.look_up(&self.mark_key(id), None, None).await?.is_some())
     }
 
     /// Writes the mark with this id.
@@ -103,9 +112,14 @@ impl RemoteStore {
         format!("{}{MARK}{id}", self.0.config.prefix)
     }
 
-    async fn look_up(&self, key: &str, range: Option<Range<u64>>) -> Result<Option<Bytes>, StoreError> {
+    pub(crate) async fn look_up(
+        &self,
+        key: &str,
+        range: Option<Range<u64>>,
+        limit: Option<Duration>,
+    ) -> Result<Option<Bytes>, StoreError> {
         let is_small = range.is_none();
-        let error = match self.0.backend.get(key, range).await {
+        let error = match self.get_within(key, range, limit).await {
             Ok(bytes) => {
                 if is_small {
                     self.0.lookups.lock().last_found = Some(key.to_owned());
@@ -121,15 +135,29 @@ impl RemoteStore {
         // read, the credentials work, so assume that the denied object is missing. A wrong guess is safe, because the
         // broker never deletes data on finding an object missing.
         let may_be_missing = error.kind == ErrorKind::Denied && error.message.contains("AccessDenied");
-        if may_be_missing && self.can_still_read().await {
+        if may_be_missing && self.can_still_read(limit).await {
             self.0.lookups.lock().denies_missing_objects = true;
             return Ok(None);
         }
         Err(self.masked(error))
     }
 
-    async fn can_still_read(&self) -> bool {
+    async fn can_still_read(&self, limit: Option<Duration>) -> bool {
         let Some(key) = self.0.lookups.lock().last_found.clone() else { return false };
-        self.0.backend.get(&key, None).await.is_ok()
+        self.get_within(&key, None, limit).await.is_ok()
+    }
+
+    async fn get_within(
+        &self,
+        key: &str,
+        range: Option<Range<u64>>,
+        limit: Option<Duration>,
+    ) -> Result<Bytes, StoreError> {
+        let read = self.0.backend.get(key, range);
+        let Some(limit) = limit else { return read.await };
+        match host::task::timeout(limit, read).await {
+            Ok(answer) => answer,
+            Err(_) => Err(StoreError::new(ErrorKind::Timeout, format!("{key}: no answer in {limit:?}"))),
+        }
     }
 }

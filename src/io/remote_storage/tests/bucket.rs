@@ -24,6 +24,8 @@ struct S3 {
     outcome: Option<String>,
     /// How long the completion of an upload takes.
     completion: Duration,
+    /// How long each read takes.
+    read_time: Duration,
     /// True if the caller lacks `s3:ListBucket`.
     forbids_listing: bool,
 }
@@ -89,10 +91,14 @@ fn start() -> (Arc<Mutex<S3>>, String) {
         async move {
             let (head, body) = request.into_parts();
             let request = Request::from_parts(head, body.collect().await?.to_bytes());
-            if request.method() == "POST" && request.uri().query().unwrap_or_default().starts_with("uploadId") {
-                let completion = s3.lock().completion;
+            let delay = match request.method().as_str() {
+                "POST" if request.uri().query().unwrap_or_default().starts_with("uploadId") => s3.lock().completion,
+                "GET" => s3.lock().read_time,
+                _ => Duration::ZERO,
+            };
+            if !delay.is_zero() {
                 tokio::time::pause();
-                tokio::time::advance(completion).await;
+                tokio::time::advance(delay).await;
                 tokio::time::resume();
             }
             let Some(response) = s3.lock().answer(&request) else { return std::future::pending().await };
@@ -172,6 +178,18 @@ async fn a_missing_object_is_told_from_a_lost_right_without_list_bucket() {
 
     s3.lock().failure = Some((403, "AccessDenied"));
     assert_eq!(store.has(&segment(2)).await.unwrap_err().kind, ErrorKind::Denied);
+}
+
+#[tokio::test]
+async fn each_read_of_a_lookup_gets_the_whole_limit() {
+    let (dir, (s3, settings)) = (tempfile::tempdir().unwrap(), start());
+    let store = open(&format!("{settings} ottla.remote.storage.timeout.ms=600000"));
+    store.copy(&segment(1), data(dir.path(), 9).0).await.unwrap();
+    s3.lock().read_time = Duration::from_secs(40);
+    assert_eq!(store.has_within(&segment(1), Some(Duration::from_secs(100))).await, Ok(true));
+    s3.lock().failure = Some((0, ""));
+    let late = store.has_within(&segment(1), Some(Duration::from_secs(30))).await;
+    assert_eq!(late.unwrap_err().kind, ErrorKind::Timeout);
 }
 
 #[tokio::test]

@@ -6,7 +6,7 @@
 //! If the store is down, the segment is deleted all the same, because this broker has seen it in the store before.
 //! Otherwise an outage of the store would fill the disks with segments that are already uploaded. The store counts as
 //! down only if two lookups get no answer: one for the segment, and one for the object that identifies the store
-//! (`identity.rs`).
+//! (`identity.rs`). If only the first fails, it is repeated until it succeeds, and health reports it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +15,7 @@ use host::clock::{Instant, monotonic};
 use host::sync::Mutex;
 use model::Offset;
 use remote_storage::{ErrorKind, StoreError};
+use replication::follower::TopicIdPartition;
 
 use super::error::TierError;
 use super::tier::Tier;
@@ -24,14 +25,43 @@ use crate::slots::Slots;
 
 /// The number of lookups in the store that may run at once.
 const AT_ONCE: i32 = 8;
-/// The time after which a lookup counts as unanswered.
+/// The time after which a read counts as unanswered. The lookup of a segment takes three reads.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// The time for which a store that is down is not asked.
-const OUTAGE_PAUSE: Duration = Duration::from_secs(30);
 
 /// Applies the local retention of one replica up to `expired`, which is from [`storage::log::Log::take_local_expiry`].
-pub(super) async fn run(tier: Arc<Tier>, partition: Arc<Partition>, expired: Offset) {
-    let confirmed = confirm(&tier, &partition, expired).await;
+pub(super) async fn run(tier: Arc<Tier>, (topic, index): TopicIdPartition, expired: Offset) {
+    let mut failures = trim::Failures::default();
+    let mut confirmed = Offset(0);
+    while let Some(partition) = tier.partitions.get(topic, index) {
+        confirmed = confirmed.max(partition.log().local_start_offset());
+        if confirmed >= expired {
+            return;
+        }
+        let segment = trim::look_again(&tier, &partition, confirmed, Some(PATIENCE));
+        confirmed = match tier.last_looks.ask(segment, identity::check(&tier)).await {
+            Look::Found(end) => end.min(expired),
+            Look::Absent => return,
+            Look::StoreDown if failures.count == 0 => expired,
+            // The store was up when it failed to show this segment, so an outage is no reason to trust it.
+            Look::StoreDown => {
+                drop(partition);
+                host::task::sleep(tier.interval()).await;
+                continue;
+            }
+            Look::Failed(error) => {
+                failures.add(&partition, error);
+                drop(partition);
+                host::task::sleep(tier.pause(failures.count)).await;
+                continue;
+            }
+        };
+        failures = trim::Failures::default();
+        // Delete after each lookup. With a slow store, the lookups of a long backlog may take hours.
+        delete_below(&tier, &partition, confirmed).await;
+    }
+}
+
+async fn delete_below(tier: &Tier, partition: &Partition, confirmed: Offset) {
     let log = partition.log();
     let deleted = host::task::blocking(move || log.delete_locally_expired(confirmed, host::clock::now())).await;
     if let Ok(Err(error)) = deleted {
@@ -39,118 +69,144 @@ pub(super) async fn run(tier: Arc<Tier>, partition: Arc<Partition>, expired: Off
     }
 }
 
-/// Returns the offset below which the expired segments may be deleted.
-async fn confirm(tier: &Tier, partition: &Partition, expired: Offset) -> Offset {
-    let mut confirmed = partition.log().local_start_offset();
-    while confirmed < expired {
-        let segment = trim::look_again(tier, partition, confirmed);
-        match tier.last_looks.ask(segment, identity::check(tier)).await {
-            Look::Found(end) => confirmed = end,
-            Look::Absent => break,
-            Look::Failed => {
-                // `trim::run` then repeats the lookup until it succeeds, and reports a lasting failure to health.
-                tier.topic.forget_found(partition.topic_id, partition.id.partition);
-                break;
-            }
-            Look::StoreDown => return expired,
-        }
-    }
-    confirmed.min(expired)
-}
-
 /// The outcome of the lookup that precedes a deletion.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 enum Look {
     /// The store has the records up to this offset.
     Found(Offset),
     Absent,
     /// The store is up, but has not said whether it has the segment.
-    Failed,
+    Failed(TierError),
     StoreDown,
 }
 
-/// Looks for each segment in the store just before it is deleted from the disk. The lookups are skipped while the store
-/// is down, because each would wait for its timeout. With ten thousand partitions and eight lookups at a time, the last
-/// deletion would then be hours late.
+/// What the lookups have last learned about the store, and when.
+#[derive(Clone, Copy, Default)]
+enum Contact {
+    #[default]
+    Unknown,
+    Answered(Instant),
+    Down(Instant),
+}
+
+/// Looks for each segment in the store just before it is deleted from the disk.
+///
+/// When a lookup finds the store down, that outcome also counts for all lookups that are waiting for their turn. If
+/// each waited for its own timeouts, the last of ten thousand partitions would be hours late. A lookup that is
+/// requested later asks the store again, so no segment goes unchecked once the store is back.
 #[derive(Default)]
 pub(super) struct LastLooks {
     slots: Slots,
-    /// The time until which the store counts as down.
-    down_until: Mutex<Option<Instant>>,
+    contact: Mutex<Contact>,
 }
 
 impl LastLooks {
-    /// Looks for a segment. Looks for the mark only if the store does not answer for the segment.
+    /// Looks for a segment. Looks for the mark only if the store does not answer for the segment. `segment` must limit
+    /// the time of its reads.
     async fn ask(
         &self,
         segment: impl Future<Output = Result<Option<Offset>, TierError>>,
         mark: impl Future<Output = Result<(), TierError>>,
     ) -> Look {
+        let requested = monotonic();
         let _slot = self.slots.take(|| AT_ONCE).await;
-        if self.down_until.lock().is_some_and(|until| monotonic() < until) {
+        if matches!(*self.contact.lock(), Contact::Down(time) if time > requested) {
             return Look::StoreDown;
         }
-        match answer_to(segment).await {
-            Some(Ok(Some(end))) => return Look::Found(end),
-            Some(Ok(None)) => return Look::Absent,
-            Some(Err(_)) => return Look::Failed,
-            None => {}
+        let look = match segment.await {
+            Ok(Some(end)) => Look::Found(end),
+            Ok(None) => Look::Absent,
+            // The store was not asked.
+            Err(error @ TierError::Metadata(_)) => return Look::Failed(error),
+            Err(error) if is_answer(&error) => Look::Failed(error),
+            Err(error) => {
+                if !self.is_up(mark).await {
+                    self.note_outage();
+                    return Look::StoreDown;
+                }
+                Look::Failed(error)
+            }
+        };
+        *self.contact.lock() = Contact::Answered(monotonic());
+        look
+    }
+
+    /// Returns true if the store answers for the mark, or meanwhile answers another lookup.
+    async fn is_up(&self, mark: impl Future<Output = Result<(), TierError>>) -> bool {
+        let asked = monotonic();
+        match host::task::timeout(PATIENCE, mark).await {
+            Ok(Ok(())) => true,
+            Ok(Err(error)) if is_answer(&error) => true,
+            _ => matches!(*self.contact.lock(), Contact::Answered(time) if time > asked),
         }
-        if answer_to(mark).await.is_some() {
-            return Look::Failed;
-        }
-        let now = monotonic();
-        let before = self.down_until.lock().replace(now.plus(OUTAGE_PAUSE));
-        if before.is_none_or(|until| until <= now) {
+    }
+
+    fn note_outage(&self) {
+        let before = std::mem::replace(&mut *self.contact.lock(), Contact::Down(monotonic()));
+        if !matches!(before, Contact::Down(_)) {
             tracing::info!(
                 "the remote store does not answer; local retention deletes the segments that were seen there"
             );
         }
-        Look::StoreDown
     }
 }
 
-/// Returns the result of a lookup, or `None` if the store does not answer. A denial is an answer.
-async fn answer_to<T>(lookup: impl Future<Output = Result<T, TierError>>) -> Option<Result<T, TierError>> {
-    match host::task::timeout(PATIENCE, lookup).await.ok()? {
-        Err(TierError::Store(StoreError { kind: ErrorKind::Timeout | ErrorKind::Unavailable, .. })) => None,
-        answer => Some(answer),
-    }
+/// Returns false if the error means that the store has not answered. A denial is an answer.
+fn is_answer(error: &TierError) -> bool {
+    !matches!(error, TierError::Store(StoreError { kind: ErrorKind::Timeout | ErrorKind::Unavailable, .. }))
 }
 
 #[cfg(test)]
 mod tests {
     use std::future::{pending, ready};
 
+    use host::task::sleep;
+
     use super::*;
 
-    fn failure<T>(kind: ErrorKind) -> impl Future<Output = Result<T, TierError>> {
-        ready(Err(StoreError { kind, message: String::new() }.into()))
+    async fn failure<T>(kind: ErrorKind) -> Result<T, TierError> {
+        if kind == ErrorKind::Timeout {
+            sleep(PATIENCE).await;
+        }
+        Err(StoreError { kind, message: String::new() }.into())
+    }
+
+    async fn found_after(time: Duration) -> Result<Option<Offset>, TierError> {
+        sleep(time).await;
+        Ok(Some(Offset(7)))
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_store_that_hangs_delays_a_thousand_partitions_by_two_timeouts() {
+    async fn a_store_that_hangs_delays_a_thousand_partitions_by_two_timeouts_and_is_asked_as_soon_as_it_is_back() {
         let looks = Arc::new(LastLooks::default());
         let start = monotonic();
         let mut tasks = host::task::JoinSet::new();
         for _ in 0..1_000 {
             let looks = looks.clone();
-            tasks.spawn(async move { looks.ask(pending(), pending()).await });
+            tasks.spawn(async move { looks.ask(failure(ErrorKind::Timeout), pending()).await });
         }
         while let Some(look) = tasks.join_next().await {
-            assert_eq!(look.unwrap(), Look::StoreDown);
+            assert!(matches!(look.unwrap(), Look::StoreDown));
         }
         assert!(monotonic().duration_since(start) < 3 * PATIENCE);
 
-        host::task::sleep(OUTAGE_PAUSE).await;
-        assert_eq!(looks.ask(ready(Ok(Some(Offset(7)))), pending()).await, Look::Found(Offset(7)));
+        assert!(matches!(looks.ask(ready(Ok(None)), pending()).await, Look::Absent));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lookup_may_take_longer_than_one_read() {
+        let look = LastLooks::default().ask(found_after(2 * PATIENCE), ready(Ok(()))).await;
+        assert!(matches!(look, Look::Found(Offset(7))));
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_failed_lookup_is_no_outage_while_the_store_answers() {
         let looks = LastLooks::default();
-        assert_eq!(looks.ask(failure(ErrorKind::Unavailable), ready(Ok(()))).await, Look::Failed);
-        assert_eq!(looks.ask(failure(ErrorKind::Denied), pending()).await, Look::Failed);
-        assert_eq!(looks.ask(failure(ErrorKind::Unavailable), failure(ErrorKind::Timeout)).await, Look::StoreDown);
+        assert!(matches!(looks.ask(failure(ErrorKind::Unavailable), ready(Ok(()))).await, Look::Failed(_)));
+        assert!(matches!(looks.ask(failure(ErrorKind::Denied), pending()).await, Look::Failed(_)));
+        let unlucky = || looks.ask(failure(ErrorKind::Unavailable), failure(ErrorKind::Timeout));
+        let (look, _) = tokio::join!(unlucky(), looks.ask(found_after(PATIENCE / 2), pending()));
+        assert!(matches!(look, Look::Failed(_)), "the store has answered another lookup meanwhile");
+        assert!(matches!(unlucky().await, Look::StoreDown));
     }
 }

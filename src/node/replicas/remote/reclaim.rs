@@ -62,7 +62,7 @@ async fn delete_if_stored(tier: &Tier, partition: &Partition, segment: SealedSeg
     let log = partition.log();
     let mut offset = log.local_start_offset();
     while offset < segment.next_base {
-        let Some(end) = trim::look_again(tier, partition, offset).await? else { return Ok(false) };
+        let Some(end) = trim::look_again(tier, partition, offset, None).await? else { return Ok(false) };
         offset = end;
     }
     match host::task::blocking(move || log.delete_uploaded(segment.next_base, host::clock::now())).await? {

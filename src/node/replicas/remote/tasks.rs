@@ -78,8 +78,7 @@ async fn follow_partitions(tier: &Arc<Tier>, deadlines: &Deadlines) {
                 && let Some(expired) = log.take_local_expiry()
             {
                 let tier = tier.clone();
-                let partition = partition.clone();
-                expiring.ensure(key, move || local_retention::run(tier.clone(), partition.clone(), expired));
+                expiring.ensure(key, move || local_retention::run(tier.clone(), key, expired));
             }
             let has_tier = log.is_tiered() || segments.is_some_and(|it| !it.is_empty());
             if has_tier && partition.is_leader() {

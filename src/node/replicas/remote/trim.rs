@@ -4,8 +4,9 @@
 //! check which store they upload to, so a misconfigured broker may have put the segment somewhere else.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use host::troubles::Trouble;
+use host::troubles::{Held, Trouble};
 use model::{LeaderEpoch, Offset};
 use remote_storage::{ErrorKind, StoreError};
 use replication::follower::TopicIdPartition;
@@ -56,17 +57,18 @@ pub(super) fn advance(partition: &Partition, segments: &RemoteSegments) -> Optio
 
 /// Asks the store whether it still has the log's record at `offset`. If so, returns the end of the remote segment that
 /// has the record. Call this just before a local segment is deleted, because the store may have lost objects since this
-/// broker last saw them, for example in a restore from an older backup.
+/// broker last saw them, for example in a restore from an older backup. `limit` is the time for each read.
 pub(super) async fn look_again(
     tier: &Tier,
     partition: &Partition,
     offset: Offset,
+    limit: Option<Duration>,
 ) -> Result<Option<Offset>, TierError> {
     let log = partition.log();
     let lineage = Lineage::new(&log.leader_epochs(), log.end_offset());
     let found = tier.topic.segments(partition.topic_id, partition.id.partition)?.find(&lineage, offset);
     let Some(remote) = found else { return Ok(None) };
-    match tier.store.has(&stored(&remote.metadata)).await {
+    match tier.store.has_within(&stored(&remote.metadata), limit).await {
         Ok(true) => Ok(Some(remote.last_offset.plus(1))),
         Ok(false) | Err(StoreError { kind: ErrorKind::Corrupt, .. }) => {
             warn!(
@@ -84,20 +86,33 @@ pub(super) async fn look_again(
 
 /// Keeps trying to remove a replica's obstacle. Ends when there is no obstacle, or the replica is gone.
 pub(super) async fn run(tier: Arc<Tier>, (topic, index): TopicIdPartition) {
-    let (mut failures, mut trouble) = (0_u32, None);
+    let mut failures = Failures::default();
     while let Some(partition) = tier.partitions.get(topic, index) {
         let Err(error) = clear(&tier, &partition).await else { return };
-        failures += 1;
-        if failures >= QUIET_FAILURES && failures.is_power_of_two() {
+        failures.add(&partition, error);
+        drop(partition);
+        host::task::sleep(tier.pause(failures.count)).await;
+    }
+}
+
+/// The lookups for one replica that have failed in a row. Health reports them until this is dropped.
+#[derive(Default)]
+pub(super) struct Failures {
+    pub count: u32,
+    trouble: Option<Held>,
+}
+
+impl Failures {
+    pub fn add(&mut self, partition: &Partition, error: TierError) {
+        self.count += 1;
+        if self.count >= QUIET_FAILURES && self.count.is_power_of_two() {
             warn!(partition = %partition.id, %error, "tiered segments must stay on the disk");
         }
         match error {
             // These are reported once for the whole broker.
-            TierError::OtherStore(_) | TierError::Unadopted { .. } | TierError::Metadata(_) => trouble = None,
-            error => Trouble::TierTrim.keep(&mut trouble, &partition.id, error),
+            TierError::OtherStore(_) | TierError::Unadopted { .. } | TierError::Metadata(_) => self.trouble = None,
+            error => Trouble::TierTrim.keep(&mut self.trouble, &partition.id, error),
         }
-        drop(partition);
-        host::task::sleep(tier.pause(failures)).await;
     }
 }
 
