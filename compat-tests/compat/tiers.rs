@@ -41,6 +41,7 @@ fn broker_keys(store: Keys) -> Keys {
     let keys = [
         ("remote.log.storage.system.enable", "true"),
         ("remote.log.manager.task.interval.ms", "100"),
+        ("ottla.remote.storage.counter.interval.ms", "500"),
         ("rlmm.config.remote.log.metadata.topic.num.partitions", "3"),
         ("log.initial.task.delay.ms", "100"),
         ("log.retention.check.interval.ms", "100"),

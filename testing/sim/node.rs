@@ -138,6 +138,7 @@ fn config(id: i32, shape: &Shape, controller_port: Option<u16>) -> String {
             "remote.log.storage.system.enable=true".to_owned(),
             format!("ottla.remote.storage.url=file://{STORE}"),
             "ottla.remote.storage.timeout.ms=2000".to_owned(),
+            "ottla.remote.storage.counter.interval.ms=2000".to_owned(),
             "remote.log.manager.task.interval.ms=2000".to_owned(),
             "remote.log.manager.task.retry.backoff.max.ms=4000".to_owned(),
             format!("rlmm.config.remote.log.metadata.topic.num.partitions={INTERNAL_PARTITIONS}"),

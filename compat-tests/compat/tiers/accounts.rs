@@ -34,8 +34,8 @@ pub struct Segment {
     state: u8,
 }
 
-/// Waits until the store holds the three objects of each finished segment and nothing else but its mark, and `holds`
-/// accepts these segments. Returns them.
+/// Waits until the store holds the three objects of each finished segment and nothing else but its mark and its
+/// counter, and `holds` accepts these segments. Returns them.
 pub fn settled(
     address: &str,
     store: &dyn Store,
@@ -63,7 +63,8 @@ fn accounted(
             read(address)?.into_values().partition(|it| it.state == COPY_FINISHED);
         segments.sort_by_key(|it| (it.topic.clone(), it.start));
         let objects = store.objects()?;
-        let mut left_over: BTreeSet<&String> = objects.keys().filter(|key| !is_mark(key)).collect();
+        let mut left_over: BTreeSet<&String> =
+            objects.keys().filter(|key| !is_mark(key) && !key.contains("ottla-counter-")).collect();
         for segment in &mut segments {
             for suffix in SUFFIXES {
                 let name = format!("{}.{suffix}", segment.stem);
@@ -86,7 +87,7 @@ fn accounted(
 }
 
 /// Returns true for `ottla-store-` with an id.
-fn is_mark(key: &str) -> bool {
+pub fn is_mark(key: &str) -> bool {
     key.rsplit_once("ottla-store-").is_some_and(|(_, id)| id.len() == 22)
 }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 
+use super::accounts::is_mark;
 use super::history::History;
 use super::{MIB, Shape, broker_keys};
 use crate::compat::harness::Harness;
@@ -47,7 +48,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     is_mended(&mut history).context("with the right URL")?;
 
     // With the mark, broker 1 copies to the other store, as one that knows no marks would.
-    for mark in store.objects()?.into_keys().filter(|key| !key.contains('/')) {
+    for mark in store.objects()?.into_keys().filter(|key| is_mark(key)) {
         std::fs::write(other.0.join(mark), "")?;
     }
     lead_with(&mut nodes, &mut history, &other.0)?;

@@ -116,6 +116,8 @@ sections! {
         task_retry_backoff_ms: i64 = "remote.log.manager.task.retry.backoff.ms",
         task_retry_backoff_max_ms: i64 = "remote.log.manager.task.retry.backoff.max.ms",
         task_retry_jitter: f64 = "remote.log.manager.task.retry.jitter",
+        counter_interval_ms: i64 = "ottla.remote.storage.counter.interval.ms",
+        adopt_counter: i64 = "ottla.remote.storage.adopt.counter",
         copier_threads: i32 = "remote.log.manager.copier.thread.pool.size",
         expiration_threads: i32 = "remote.log.manager.expiration.thread.pool.size",
         reader_threads: i32 = "remote.log.reader.threads",

@@ -28,21 +28,32 @@ impl StoreClaim {
     /// # Errors
     /// A field is too long.
     pub fn encode(self, broker: NodeId, now: Timestamp) -> Result<Bytes, EncodeError> {
-        let record = RemotePartitionDeleteMetadataRecord {
-            topic_id_partition: TopicIdPartitionEntry { name: NAME.to_owned(), id: self.0, ..Default::default() },
-            broker_id: broker.0,
-            event_timestamp_ms: now,
-            ..Default::default()
-        };
-        let mut out = BytesMut::from(&FRAME[..]);
-        record.encode_body(&mut out, 0)?;
-        Ok(out.freeze())
+        encode_note(NAME.to_owned(), self.0, broker, now)
     }
 
     /// Decodes a record's value; `None` if it is no claim.
     pub fn decode(value: &[u8]) -> Option<Self> {
-        let mut body = Bytes::copy_from_slice(value.strip_prefix(&FRAME)?);
-        let named = RemotePartitionDeleteMetadataRecord::decode_body(&mut body, 0).ok()?.topic_id_partition;
-        (named.name == NAME).then_some(Self(named.id))
+        let (name, id) = decode_note(value)?;
+        (name == NAME).then_some(Self(id))
     }
+}
+
+/// Encodes a record that Apache Kafka ignores: the deletion of a partition, for a topic with this name and id.
+pub(crate) fn encode_note(name: String, id: Uuid, broker: NodeId, now: Timestamp) -> Result<Bytes, EncodeError> {
+    let record = RemotePartitionDeleteMetadataRecord {
+        topic_id_partition: TopicIdPartitionEntry { name, id, ..Default::default() },
+        broker_id: broker.0,
+        event_timestamp_ms: now,
+        ..Default::default()
+    };
+    let mut out = BytesMut::from(&FRAME[..]);
+    record.encode_body(&mut out, 0)?;
+    Ok(out.freeze())
+}
+
+/// Returns the name and the id that [`encode_note`] was given; `None` for any other type of record.
+pub(crate) fn decode_note(value: &[u8]) -> Option<(String, Uuid)> {
+    let mut body = Bytes::copy_from_slice(value.strip_prefix(&FRAME)?);
+    let named = RemotePartitionDeleteMetadataRecord::decode_body(&mut body, 0).ok()?.topic_id_partition;
+    Some((named.name, named.id))
 }

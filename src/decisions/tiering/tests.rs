@@ -1,5 +1,6 @@
 //! Tests of the records, the lookups and the decisions.
 
+mod counter;
 mod decisions;
 mod random;
 mod records;

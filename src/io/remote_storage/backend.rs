@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use model::NodeId;
 
 use crate::StoreError;
 
@@ -21,6 +22,11 @@ pub(crate) trait Backend: Send + Sync {
 
     /// Stores the parts as one object, which appears whole or not at all, and is durable when this returns.
     async fn put(&self, key: &str, parts: &mut dyn Parts) -> Result<(), StoreError>;
+
+    /// As [`Backend::put`], for a small object that other brokers may write at the same time. One of them wins.
+    async fn put_shared(&self, key: &str, mut content: Bytes, _broker: NodeId) -> Result<(), StoreError> {
+        self.put(key, &mut content).await
+    }
 
     /// Removes the objects, if they exist, and anything that unfinished uploads of these objects have left.
     async fn delete(&self, keys: Vec<String>) -> Result<(), StoreError>;

@@ -14,6 +14,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use host::clock::monotonic;
 use host::fs::{self, File};
+use model::NodeId;
 use tokio::sync::Semaphore;
 
 use crate::backend::{Backend, Parts, time_for};
@@ -117,6 +118,28 @@ impl Folder {
         appended
     }
 
+    /// Writes the parts to the file `name`, and then renames that file to `key`.
+    async fn write(&self, key: &str, name: String, parts: &mut dyn Parts) -> Result<(), StoreError> {
+        let path = self.root.join(key);
+        let mut unfinished = self.run(0, move |folder| folder.create(&name)).await?;
+        loop {
+            let (mut part, is_last) = parts.next().await?;
+            while !part.is_empty() {
+                let piece = part.split_to(part.len().min(self.writes.bytes() as usize));
+                unfinished = self.append(unfinished, piece).await?;
+            }
+            if is_last {
+                break;
+            }
+        }
+        self.run(0, move |folder| {
+            fs::rename(&unfinished.path, &path)?;
+            drop(unfinished);
+            folder.parents(&path).try_for_each(fs::sync_dir)
+        })
+        .await
+    }
+
     /// Returns the directories that hold a file, from its parent to the root.
     fn parents<'a>(&'a self, path: &'a Path) -> impl Iterator<Item = &'a Path> {
         path.ancestors().skip(1).take_while(|dir| dir.starts_with(&self.root))
@@ -153,24 +176,12 @@ impl Backend for Folder {
     }
 
     async fn put(&self, key: &str, parts: &mut dyn Parts) -> Result<(), StoreError> {
-        let (name, path) = (unfinished_name(key), self.root.join(key));
-        let mut unfinished = self.run(0, move |folder| folder.create(&name)).await?;
-        loop {
-            let (mut part, is_last) = parts.next().await?;
-            while !part.is_empty() {
-                let piece = part.split_to(part.len().min(self.writes.bytes() as usize));
-                unfinished = self.append(unfinished, piece).await?;
-            }
-            if is_last {
-                break;
-            }
-        }
-        self.run(0, move |folder| {
-            fs::rename(&unfinished.path, &path)?;
-            drop(unfinished);
-            folder.parents(&path).try_for_each(fs::sync_dir)
-        })
-        .await
+        self.write(key, unfinished_name(key), parts).await
+    }
+
+    async fn put_shared(&self, key: &str, mut content: Bytes, broker: NodeId) -> Result<(), StoreError> {
+        // With a common name, one broker could rename the file that another has only just created, and is still empty.
+        self.write(key, unfinished_name(&format!("{key}.{broker}")), &mut content).await
     }
 
     async fn delete(&self, keys: Vec<String>) -> Result<(), StoreError> {

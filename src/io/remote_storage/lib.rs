@@ -11,11 +11,13 @@
 //! - `.indexes`: its indexes, producer snapshot and leader epochs, end to end;
 //! - `.rsm-manifest`: where the chunks and the indexes lie.
 //!
-//! Brokers recognize their cluster's store by one more object, `PREFIX ottla-store-ID`. The plug-in ignores it.
+//! Brokers recognize their cluster's store by one more object, `PREFIX ottla-store-ID`, and a clone of
+//! the cluster recognizes by `PREFIX ottla-counter-ID` that the store is in use. The plug-in ignores both.
 
 mod backend;
 mod bucket;
 mod cache;
+mod counter;
 mod error;
 mod folder;
 mod keys;

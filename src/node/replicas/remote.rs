@@ -5,6 +5,7 @@
 //! and expires segments. One more task deletes the segments of deleted topics. The `tiering` crate makes the decisions.
 
 mod copy;
+mod counter;
 mod deleted_topics;
 mod deletion;
 mod error;

@@ -32,6 +32,10 @@ keys! {
         "Memory for the batches and indexes that are read from remote storage.";
     "ottla.remote.storage.timeout.ms" Int "10000" at_least(1), Low ReadOnly,
         "Time for which a request to remote storage may make no progress. An upload gets more, and its completion 30 times as much.";
+    "ottla.remote.storage.counter.interval.ms" Long "60000" at_least(100), Low ReadOnly,
+        "Longest time between two advances of the counter that protects the remote store from clones. After its start, a broker waits twice as long before it deletes there. A clone must not have a lower value than its original.";
+    "ottla.remote.storage.adopt.counter" Long "-1" at_least(-1), Low ClusterWide,
+        "Declares that the remote store is this cluster's, although another cluster has advanced its counter to this value. Health names the value.";
     "ottla.max.worker.threads" Int "0" at_least(0), Low ReadOnly,
         "Limit for the threads that serve clients. The node sizes its other pools as if it had no more processors than this. 0 means one thread for each processor, or the CPU quota rounded up.";
     "ottla.log.write.back.bytes" Long "2097152" at_least(0), Low ReadOnly,

@@ -131,6 +131,10 @@ troubles! {
     TierStore "tier_store" DEGRADED "neither copies nor frees its disk, because it cannot identify the store",
         "mount the share, or correct the store's URL or credentials; a new URL or key needs a restart of the broker; \
          see \"The cluster's store\" in docs/tiered-storage.md";
+    TierShared "tier_shared" DEGRADED "deletes no remote segments, because another cluster has used the store",
+        "give a clone its own copy of the store; see \"Clones and restored snapshots\" in docs/tiered-storage.md";
+    TierCounter "tier_counter" DEGRADED "cannot read or advance the counter that keeps clones from deleting in",
+        "remove the cause; brokers must be allowed to read and overwrite the object ottla-counter-ID";
     TierMetadata "tier_metadata" DEGRADED "cannot delete local copies of tiered segments, because it cannot read",
         RETRIES;
     TierTrim "tier_trim" DEGRADED "cannot delete local copies of the tiered segments of",

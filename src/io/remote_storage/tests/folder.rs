@@ -67,6 +67,26 @@ async fn a_folder_that_is_gone_neither_takes_copies_nor_confirms_deletions() {
 }
 
 #[tokio::test]
+async fn brokers_that_write_the_counter_at_once_leave_one_of_their_values() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open_in(dir.path(), "");
+    assert_eq!(store.counter("id").await, Ok(None));
+    let written = tokio::join!(store.set_counter("id", 7, NodeId(1)), store.set_counter("id", 8, NodeId(2)));
+    assert_eq!(written, (Ok(()), Ok(())));
+    assert!(matches!(store.counter("id").await, Ok(Some(7 | 8))));
+}
+
+#[tokio::test]
+async fn an_empty_counter_counts_as_missing_and_other_text_as_corrupt() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open_in(dir.path(), "");
+    std::fs::write(dir.path().join("store/ottla-counter-id"), "").unwrap();
+    assert_eq!(store.counter("id").await, Ok(None));
+    std::fs::write(dir.path().join("store/ottla-counter-id"), "seven").unwrap();
+    assert_eq!(store.counter("id").await.unwrap_err().kind, ErrorKind::Corrupt);
+}
+
+#[tokio::test]
 async fn a_folder_that_hangs_times_out() {
     let dir = tempfile::tempdir().unwrap();
     let store = open_in(dir.path(), "ottla.remote.storage.timeout.ms=200");

@@ -94,6 +94,8 @@ async fn a_share_that_is_not_mounted_gets_no_copies_and_confirms_no_deletions() 
     until("the copy is refused", || errors() > before).await;
     assert!(files_in(tiered.store.path()).is_empty() && tiered.may_delete_upto(&tiered.pair.leader) < last);
 
+    // An advance of the counter that was under way may have written to the empty mount point.
+    fs::remove_dir_all(&tiered.store).unwrap();
     fs::rename(&share, &tiered.store).unwrap();
     tiered.until_copied(last).await;
     until("the first segment is deleted", || tiered.status().delete_lag_segments == 0).await;

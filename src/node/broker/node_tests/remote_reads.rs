@@ -34,6 +34,7 @@ impl Tiered {
         let [leader, follower] = urls.each_ref().map(|url| {
             [
                 ("ottla.remote.storage.timeout.ms", "600000"),
+                ("ottla.remote.storage.counter.interval.ms", "100"),
                 ("remote.log.storage.system.enable", "true"),
                 ("ottla.remote.storage.url", url.as_str()),
                 ("remote.log.manager.task.interval.ms", "20"),
@@ -152,8 +153,10 @@ fn content(data: &PartitionData) -> (Vec<i64>, Vec<i64>) {
     (batches.map(|batch| batch.unwrap().base_offset().0).collect(), aborted.collect())
 }
 
+/// Returns the objects of a store, without the counter, which a broker may be writing at any time.
 pub(super) fn files_in(dir: &Path) -> Vec<PathBuf> {
     let paths = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    let paths = paths.filter(|path| !path.to_string_lossy().contains("ottla-counter-"));
     paths.flat_map(|path| if path.is_dir() { files_in(&path) } else { vec![path] }).collect()
 }
 

@@ -18,7 +18,7 @@ pub const TIERS: &str = "remote.log.storage.system.enable=true\nottla.remote.sto
     remote.log.manager.task.interval.ms=500\nlog.retention.check.interval.ms=500\n\
     rlmm.config.remote.log.metadata.topic.num.partitions=1\n";
 
-fn first_segment(lab: &Lab, id: i32, topic: &str) -> Option<String> {
+pub fn first_segment(lab: &Lab, id: i32, topic: &str) -> Option<String> {
     let mut paths = DIRS.iter().map(|dir| format!("{dir}/{topic}-0/00000000000000000000.log"));
     lab.node(id).inspect(|| paths.find(|path| host::fs::exists(path)))
 }

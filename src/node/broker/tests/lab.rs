@@ -94,6 +94,11 @@ impl Lab {
         &self.nodes[id as usize - 1].0
     }
 
+    /// Returns the machine whose disk has `/store`.
+    pub fn store(&self) -> &Machine {
+        &self.client
+    }
+
     /// Drops all packets between each of some nodes and each of some others.
     pub fn cut(&self, some: &[i32], others: &[i32]) {
         for one in some {

@@ -43,5 +43,6 @@ mod starts;
 mod test_client;
 #[path = "../test_port.rs"]
 mod test_port;
+mod tier_stores;
 mod tiered_heads;
 mod transactions;

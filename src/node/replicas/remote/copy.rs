@@ -158,6 +158,7 @@ impl Copier {
             let (first, last, bytes) = (segment.start_offset, segment.end_offset, segment.size);
             info!(partition = %partition.id, %first, %last, bytes, id = %segment.id.id, "copied a segment to the store");
             trim::advance(partition, &segments);
+            tier.advance_wanted.notify_one();
             self.unfinished = None;
         } else {
             // The `CopyFinished` record had no effect, because another broker has begun to delete the segment. That

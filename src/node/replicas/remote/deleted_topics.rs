@@ -18,9 +18,9 @@ use model::{PartitionIndex, TopicId};
 use telemetry::RemoteMetrics;
 use tracing::warn;
 
-use super::deletion;
 use super::error::TierError;
 use super::tier::Tier;
+use super::{counter, deletion};
 
 /// The rounds without progress after which any broker deletes.
 const PATIENCE: u32 = 3;
@@ -60,6 +60,9 @@ pub(super) async fn run(tier: &Tier, deadlines: &Deadlines) {
         deadlines.forget_old();
         forget_emptied(tier).await;
         let before = std::mem::take(&mut seen);
+        if counter::forbids_deletion(tier) {
+            continue;
+        }
         for (topic, index, metadata_leader) in tier.topic.all() {
             let Some(segments) = tier.topic.segments(topic, index).ok().filter(|_| is_gone(tier, topic)) else {
                 continue;

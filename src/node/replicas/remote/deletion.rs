@@ -10,7 +10,7 @@ use tracing::info;
 
 use super::error::TierError;
 use super::tier::Tier;
-use super::{identity, stored};
+use super::{counter, stored};
 use crate::slots::Slot;
 
 /// The most segments whose deletion is recorded in one batch.
@@ -25,6 +25,9 @@ pub(super) fn due(
     segments: &RemoteSegments,
     wanted: impl IntoIterator<Item = Arc<SegmentMetadata>>,
 ) -> Vec<Arc<SegmentMetadata>> {
+    if counter::forbids_deletion(tier) {
+        return Vec::new();
+    }
     let timeout_ms = tier.metadata.config().remote_store.as_ref().map_or(0, |store| store.timeout.as_millis() as u64);
     let (wait_ms, now) = (timeout_ms.saturating_mul(LATE_TIMEOUTS), now());
     wanted.into_iter().filter(|it| !segments.is_settling(it, wait_ms, now)).collect()
@@ -47,8 +50,9 @@ pub(super) async fn delete(
     let fresh = segments.iter().filter(|it| it.state != SegmentState::DeleteStarted);
     write(tier, fresh.map(|it| update(tier, it, SegmentState::DeleteStarted)).collect()).await?;
     // Make sure that this is the cluster's store. Deleting a missing object succeeds, so with a wrong store we would
-    // record the deletions as finished, and the real objects would stay for ever.
-    identity::check(tier).await?;
+    // record the deletions as finished, and the real objects would stay for ever. And if this cluster is a
+    // clone, the objects are the original's.
+    counter::permit_deletion(tier).await?;
     let (mut finished, mut result) = (Vec::new(), Ok(()));
     for segment in segments {
         metrics.delete_requests.add(1);
@@ -74,7 +78,8 @@ pub(super) async fn abandon(tier: &Tier, segment: SegmentMetadata, metrics: &Rem
     }
     // The metadata does not list the segment, or cannot be read. Another broker may have deleted the segment while we
     // were still uploading it. Nobody else knows of the objects that we wrote afterwards, so we must delete them.
-    if tier.store.delete(&stored(&segment)).await.is_ok() {
+    // This process has chosen the segment's id, so no other cluster can need the objects, and the counter is not read.
+    if !counter::forbids_deletion(tier) && tier.store.delete(&stored(&segment)).await.is_ok() {
         return Ok(());
     }
     let started = update(tier, &segment, SegmentState::DeleteStarted);

@@ -108,6 +108,10 @@ pub(super) enum TierError {
     OtherStore(String),
     #[error("this is not the cluster's store: it has {found} of {sampled} sampled segments, and {mark} is missing")]
     Unadopted { found: usize, sampled: usize, mark: String },
+    #[error("nothing is deleted, because another cluster has used the store")]
+    Overtaken,
+    #[error("nothing is deleted until this cluster has written its counter, and can read it in the store")]
+    NotAdvanced,
     #[error("broker {1} has recorded a copy of the segment at offset {0}, but it is not in {2}")]
     Absent(Offset, NodeId, String),
     #[error("the copies go on at offset {1}, but none matches this replica at offset {0}")]

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::batch::{Batch, Batches, payload};
-use model::{LeaderEpoch, Offset, PartitionIndex, TopicId};
+use model::{LeaderEpoch, Offset, PartitionIndex, TopicId, Uuid};
+use tiering::counter::{Counter, CounterRecord};
 use tiering::{METADATA_TOPIC, Record, RecordError, RemoteSegments, StoreClaim};
 use tracing::warn;
 
@@ -32,6 +33,15 @@ pub(super) struct MetadataPartition {
     pub segments: BTreeMap<(TopicId, PartitionIndex), Arc<RemoteSegments>>,
     /// The first claim of a store, which is the one that counts (`identity.rs`).
     pub claim: Option<StoreClaim>,
+    /// The counter of each claim, by the claim's id (`counter.rs`).
+    pub counters: BTreeMap<Uuid, Counter>,
+}
+
+/// A decoded record.
+enum Entry {
+    Segment(Record),
+    Claim(StoreClaim),
+    Counter(StoreClaim, CounterRecord),
 }
 
 impl MetadataPartition {
@@ -44,34 +54,44 @@ impl MetadataPartition {
             if batch.last_offset() < self.position.offset {
                 continue;
             }
-            let (records, claim) =
-                decode(&batch).map_err(|error| PartitionError::At(batch.base_offset(), error.into()))?;
-            self.claim = self.claim.or(claim);
-            records.into_iter().for_each(|record| self.apply(record));
+            let entries = decode(&batch).map_err(|error| PartitionError::At(batch.base_offset(), error.into()))?;
+            entries.into_iter().for_each(|entry| self.apply(entry));
             self.position = Position { offset: batch.last_offset().plus(1), last_epoch: Some(batch.leader_epoch()) };
         }
         Ok(())
     }
 
-    fn apply(&mut self, record: Record) {
-        let key = (record.segment_id().topic_id, record.segment_id().partition.partition);
-        Arc::make_mut(self.segments.entry(key).or_default()).apply(record);
+    fn apply(&mut self, entry: Entry) {
+        match entry {
+            Entry::Segment(record) => {
+                let key = (record.segment_id().topic_id, record.segment_id().partition.partition);
+                Arc::make_mut(self.segments.entry(key).or_default()).apply(record);
+            }
+            Entry::Claim(claim) => self.claim = self.claim.or(Some(claim)),
+            Entry::Counter(StoreClaim(id), record) => self.counters.entry(id).or_default().apply(record),
+        }
     }
 }
 
-fn decode(batch: &Batch<'_>) -> Result<(Vec<Record>, Option<StoreClaim>), PartitionError> {
+fn decode(batch: &Batch<'_>) -> Result<Vec<Entry>, PartitionError> {
     batch.check_crc()?;
-    let (mut records, mut claim) = (Vec::new(), None);
+    let mut entries = Vec::new();
     if batch.is_control() {
-        return Ok((records, claim));
+        return Ok(entries);
     }
     let payload = payload(batch, MAX_DECOMPRESSED_BYTES)?;
     for record in payload.records() {
         let record = record?;
         let value = record.value.unwrap_or_default();
         match Record::decode(value) {
-            Ok(Some(decoded)) => records.push(decoded),
-            Ok(None) => claim = claim.or(StoreClaim::decode(value)),
+            Ok(Some(decoded)) => entries.push(Entry::Segment(decoded)),
+            Ok(None) => {
+                if let Some(claim) = StoreClaim::decode(value) {
+                    entries.push(Entry::Claim(claim));
+                } else if let Some((claim, record)) = CounterRecord::decode(value) {
+                    entries.push(Entry::Counter(claim, record));
+                }
+            }
             Err(error @ RecordError::Unknown { .. }) => return Err(error.into()),
             Err(error) => {
                 let offset = batch.base_offset().plus(record.offset_delta.into());
@@ -79,5 +99,5 @@ fn decode(batch: &Batch<'_>) -> Result<(Vec<Record>, Option<StoreClaim>), Partit
             }
         }
     }
-    Ok((records, claim))
+    Ok(entries)
 }

@@ -15,6 +15,7 @@ use host::task::BoxFuture;
 use host::troubles::Trouble;
 use model::batch::{BatchBuilder, BatchSettings};
 use model::{NodeId, PartitionIndex, TopicId};
+use tiering::counter::{Counter, CounterRecord};
 use tiering::{
     METADATA_TOPIC, Record, RemoteSegments, SegmentId, SegmentState, Sighting, StoreClaim, partitioning_key,
 };
@@ -170,6 +171,30 @@ impl MetadataTopic {
     /// Records a claim. After an error, it may still be recorded later.
     pub async fn write_claim(&self, claim: StoreClaim) -> Result<(), MetadataError> {
         let value = claim.encode(self.metadata.id(), host::clock::now());
+        self.append(self.source(StoreClaim::PARTITION)?, vec![value]).await
+    }
+
+    /// Returns the counter of a claim, as far as this broker has read it.
+    pub fn counter(&self, claim: StoreClaim) -> Counter {
+        let Ok(source) = self.source(StoreClaim::PARTITION) else { return Counter::default() };
+        let read = self.read.lock();
+        let partition = read.get(&(source.topic_id, source.index));
+        partition.and_then(|it| it.counters.get(&claim.0)).copied().unwrap_or_default()
+    }
+
+    /// Returns the counter of a claim, with every change that was recorded before this call.
+    pub async fn current_counter(&self, claim: StoreClaim) -> Result<Counter, MetadataError> {
+        let source = self.source(StoreClaim::PARTITION)?;
+        self.read_to_end(source).await.map_err(|error| MetadataError::Partition(source.index, error))?;
+        // The replay may have been restarted meanwhile, because the topic has lost records or was created again.
+        let read = self.read.lock();
+        let partition = read.get(&(source.topic_id, source.index)).filter(|it| it.is_ready);
+        Ok(partition.ok_or(MetadataError::NotReady)?.counters.get(&claim.0).copied().unwrap_or_default())
+    }
+
+    /// Records a change of a claim's counter. After an error, it may still be recorded later.
+    pub async fn write_counter(&self, claim: StoreClaim, record: CounterRecord) -> Result<(), MetadataError> {
+        let value = record.encode(claim, self.metadata.id(), host::clock::now());
         self.append(self.source(StoreClaim::PARTITION)?, vec![value]).await
     }
 

@@ -9,7 +9,7 @@ use replication::follower::TopicIdPartition;
 
 use super::deleted_topics::Deadlines;
 use super::tier::Tier;
-use super::{deleted_topics, identity, leader_task, local_retention, mark_renewal, reclaim, trim};
+use super::{counter, deleted_topics, identity, leader_task, local_retention, mark_renewal, reclaim, trim};
 
 /// How often new metadata is read and new leaderships are noticed, unless the task interval is shorter.
 const TICK: Duration = Duration::from_secs(1);
@@ -27,6 +27,7 @@ pub(super) async fn run(tier: Arc<Tier>, stop: StopSignal) {
         () = deleted_topics::run(&tier, &deadlines) => {}
         () = reclaim::run(&tier) => {}
         () = identity::watch(&tier) => {}
+        () = counter::run(&tier) => {}
         () = mark_renewal::run(&tier.store, || tier.topic.claim()) => {}
     }
 }

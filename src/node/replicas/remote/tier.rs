@@ -4,12 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::ChannelBuilder;
+use host::clock::{Instant, monotonic};
 use host::sync::Mutex;
 use model::{Offset, Uuid};
 use remote_storage::RemoteStore;
 use replication::throttle::Throttle;
 use storage::log::Log;
 use tiering::{Lineage, RemoteSegments};
+use tokio::sync::Notify;
 
 use super::link::ClusterLink;
 use super::local_retention::LastLooks;
@@ -38,6 +40,10 @@ pub(super) struct Tier {
     /// The random id that this broker has proposed for identifying the cluster's store (`identity.rs`). The lock lets
     /// only one task at a time make that proposal.
     pub candidate: tokio::sync::Mutex<Option<Uuid>>,
+    /// When this broker has started.
+    pub started: Instant,
+    /// Asks for an advance of the store's counter (`counter.rs`). Nobody waits for that advance.
+    pub advance_wanted: Notify,
 }
 
 impl Tier {
@@ -59,6 +65,8 @@ impl Tier {
             lookups: Slots::default(),
             last_looks: LastLooks::default(),
             candidate: tokio::sync::Mutex::default(),
+            started: monotonic(),
+            advance_wanted: Notify::new(),
             metadata,
             partitions,
             store,
