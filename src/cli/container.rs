@@ -12,10 +12,7 @@ use std::io::{self, Write as _};
 use std::path::Path;
 
 use anyhow::Context;
-use broker::FormatOptions;
-use config::NodeConfig;
 use model::NodeId;
-use quorum::FormatError;
 use sorting::Collect as _;
 
 use crate::args::Container;
@@ -53,34 +50,10 @@ pub fn container(args: &Container, overrides: &[String]) -> Result<(), Failure> 
     leave_root(&config).map_err(Failure::InvalidUsage)?;
     let apply = Apply::requested(&config).map_err(Failure::InvalidUsage)?;
     if !bitnami::skips_format(&variables) {
-        format(&config, cluster_id.as_deref().unwrap_or(CLUSTER_ID))?;
-        config.may_format_all_log_dirs = true;
+        config.container_cluster_id = Some(cluster_id.unwrap_or_else(|| CLUSTER_ID.to_owned()));
     }
     let id = config.node_id;
     serve::run(config, apply, || announce(id))
-}
-
-fn format(config: &NodeConfig, cluster_id: &str) -> anyhow::Result<()> {
-    let dirs = Vec::from_iter(config.log_dirs.iter().chain([&config.metadata_log_dir]));
-    let formatted = dirs.iter().filter(|dir| host::fs::exists(Path::new(dir).join("meta.properties"))).count();
-    if formatted == 0 {
-        broker::check_holds_no_data(config)?;
-    } else if formatted < dirs.len() {
-        // Only some directories are formatted, so do not format the others. An unformatted directory may be a volume
-        // that is not mounted, and formatting it would give up the data on that volume. The node itself formats the
-        // directories that it finds to be new.
-        return Ok(());
-    }
-    match broker::format(config, cluster_id, FormatOptions { ignore_formatted: true, ..Default::default() }) {
-        Ok(messages) => messages.iter().for_each(|message| tracing::info!("{message}")),
-        // The directories are already formatted with another cluster id. Keep that id and only warn, as Kafka's image
-        // does.
-        Err(error) if matches!(error.downcast_ref(), Some(FormatError::OtherCluster { .. })) => {
-            tracing::warn!("CLUSTER_ID has no effect: {error}");
-        }
-        Err(error) => return Err(error.context("formatting failed")),
-    }
-    Ok(())
 }
 
 /// Sets store locations and passwords from variables such as KAFKA_SSL_KEYSTORE_FILENAME and

@@ -101,7 +101,8 @@ fn main() -> ExitCode {
             container::container(&container, &with_pages(args.overrides, args.metrics, args.console, args.registry))
         }
         Some(Command::Tool(tool)) => {
-            return tool.run(serve::check, |file| serve::read(Some(file), &[]).ok(), quorum::recovery::verify);
+            let read_config: tools::ReadConfig = |file| serve::read(Some(file), &[]).ok();
+            return tool.run(serve::check, serve::check_directories, read_config, quorum::recovery::verify);
         }
         Some(Command::KafkaScript { words }) => kafka_tools::script(&words),
     };

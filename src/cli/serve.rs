@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
-use config::{Hint, NodeConfig, Scope, Settings, preset};
+use config::{Finding, Hint, NodeConfig, Scope, Settings, preset};
 use console::Console;
 use host::environment::ProcessEnvironment;
 use host::signals::{HANGUP, Stop};
@@ -171,6 +171,13 @@ pub fn check(settings: Settings) -> Result<Vec<String>, String> {
         Failure::Failed(error) | Failure::InvalidUsage(error) => format!("{error:#}"),
         Failure::HungUp => format!("stopped by {HANGUP}"),
     })
+}
+
+/// Says what a start would do with the directories that `file` names, for `ottla check-config`.
+pub fn check_directories(file: &Path) -> Vec<Finding> {
+    // If either of these fails, [`check`] has failed for the same reason.
+    let (Ok(config), Ok(runtime)) = (read(Some(file), &[]), host::task::runtime()) else { return Vec::new() };
+    runtime.block_on(broker::check_directories(&config))
 }
 
 fn announce(node: &broker::Running, after_ms: u64) {

@@ -42,10 +42,16 @@ struct FindingReport {
 /// The checks that a node runs on its settings when it starts. Returns warnings, or the reason of a failure.
 pub type StartupCheck = fn(Settings) -> Result<Vec<String>, String>;
 
+/// Says what a node that starts with this file would do with its directories.
+pub type DirectoryCheck = fn(&Path) -> Vec<Finding>;
+
 impl CheckConfigArgs {
-    /// Prints the [`findings`].
-    pub fn run(self, startup_check: StartupCheck) -> Result<Report, ToolError> {
-        let findings = findings(&self.file, startup_check)?;
+    /// Prints the [`findings`], and the plan for the directories if the settings are valid.
+    pub fn run(self, startup_check: StartupCheck, directory_check: DirectoryCheck) -> Result<Report, ToolError> {
+        let mut findings = findings(&self.file, startup_check)?;
+        if is_valid(&findings) {
+            findings.extend(directory_check(&self.file));
+        }
         let is_valid = is_valid(&findings);
         let has_problems = findings.iter().any(|finding| finding.kind != FindingKind::Note);
         let findings: Vec<FindingReport> = findings.into_iter().map(report).collect();

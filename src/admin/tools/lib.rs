@@ -62,7 +62,7 @@ use std::process::ExitCode;
 use options::{Local, Single, WithOptions};
 
 pub use arguments::with_options_after_tool;
-pub use check_config::StartupCheck;
+pub use check_config::{DirectoryCheck, StartupCheck};
 pub use completion::complete;
 pub use connect::{PROFILE_VARIABLE, RUN_VARIABLE, SERVERS_VARIABLE};
 pub use error::print_usage_error;
@@ -126,7 +126,13 @@ pub enum Tool {
 
 impl Tool {
     /// Runs the tool, prints its output, and returns the exit code.
-    pub fn run(self, startup_check: StartupCheck, read_config: ReadConfig, metadata_check: MetadataCheck) -> ExitCode {
+    pub fn run(
+        self,
+        startup_check: StartupCheck,
+        directory_check: DirectoryCheck,
+        read_config: ReadConfig,
+        metadata_check: MetadataCheck,
+    ) -> ExitCode {
         match self {
             Self::Topic(topic) => topic.run(),
             Self::Group(group) => group.run(),
@@ -150,7 +156,7 @@ impl Tool {
             Self::Migrate(migrate) => migrate.run_as(|command| migrate::Migrate(command, startup_check, read_config)),
             Self::Mirror(mirror) => mirror.run(),
             Self::Log(log) => log.run(|args, as_json| args.run(as_json, metadata_check)),
-            Self::CheckConfig(check) => check.run(|args, _| args.run(startup_check)),
+            Self::CheckConfig(check) => check.run(|args, _| args.run(startup_check, directory_check)),
         }
     }
 }

@@ -55,9 +55,9 @@ pub struct NodeConfig {
     pub cordoned_log_dirs: Vec<String>,
     /// `ottla.lost.log.dir.ids`: the directories whose records the operator has given up.
     pub lost_log_dir_ids: Vec<DirectoryId>,
-    /// True if the node may start although only `metadata.log.dir` is formatted. No configuration key sets this field;
-    /// only `ottla container` does.
-    pub may_format_all_log_dirs: bool,
+    /// The cluster id with which the node formats its directories if they are new. No configuration key sets this
+    /// field; only `ottla container` does.
+    pub container_cluster_id: Option<String>,
     /// `controller.quorum.voters`; empty if the controllers are found through `bootstrap_servers`.
     pub voters: Vec<Voter>,
     /// `controller.quorum.bootstrap.servers`.
@@ -177,7 +177,7 @@ impl NodeConfig {
     /// None in practice: the copy is valid if the original is.
     pub fn with_default_fetchers(&self, count: i32) -> Result<Self, ConfigError> {
         let mut config = Self::from_layers(Layers { default_fetchers: Some(count), ..self.layers.clone() }, true)?;
-        config.may_format_all_log_dirs = self.may_format_all_log_dirs;
+        config.container_cluster_id.clone_from(&self.container_cluster_id);
         Ok(config)
     }
 
@@ -207,7 +207,7 @@ impl NodeConfig {
             listeners: Listeners::new(r)?,
             cordoned_log_dirs: if cordoned.iter().any(|d| d == "*") { log_dirs.clone() } else { cordoned.to_vec() },
             lost_log_dir_ids: lost_log_dir_ids(r)?,
-            may_format_all_log_dirs: false,
+            container_cluster_id: None,
             log_dirs,
             metadata_log_dir,
             voters: r.list("controller.quorum.voters").iter().map(|e| Voter::parse(e)).collect::<Result<_, _>>()?,

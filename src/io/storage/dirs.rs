@@ -15,6 +15,13 @@ use crate::space::Volume;
 pub const LOCK_FILE: &str = ".lock";
 /// The clean shutdown marker (`CleanShutdownFileHandler`).
 pub const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
+/// The name of the metadata log's partition directory.
+pub const METADATA_DIR: &str = "__cluster_metadata-0";
+/// A file that lists the ids of the missing log directories that the operator has given up by formatting this one. It
+/// is removed once the metadata assigns no replica to any of them.
+pub const GIVEN_UP_FILE: &str = "ottla-given-up-dirs";
+/// What a format writes into the [`GIVEN_UP_FILE`], because it does not know the ids. The next start replaces it.
+pub const FORMAT_MARK: &str = "those that the next start lacks\n";
 
 /// The lock of a directory. Clones share it; dropping the last one releases it.
 #[derive(Clone, Debug)]

@@ -2,9 +2,8 @@
 //!
 //! [`manager::LogManager`] holds all logs of a broker, in all of its `log.dirs`. Its methods, from startup to shutdown:
 //!
-//! 1. `open` locks the directories and checks their `meta.properties`.
-//! 2. `survey_dirs` finds the directories that are missing. `load` opens every log, with recovery after an unclean
-//!    shutdown.
+//! 1. `open` locks the directories, and `carry_out` deals with missing ones. [`manager::start`] makes their plans.
+//! 2. `load` opens every log, with recovery after an unclean shutdown.
 //! 3. `get_or_create_all` returns the logs of the given partitions; `delete` deletes a log.
 //! 4. `maintain` runs about once a second for each directory, for retention, flushing and checkpointing.
 //!    `flush_sealed_in` syncs rolled segments; `clean_filthiest` starts a compaction.

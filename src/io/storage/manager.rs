@@ -20,9 +20,10 @@ mod missing;
 pub(crate) mod names;
 mod open;
 mod space;
+pub mod start;
 mod survey;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -45,7 +46,6 @@ pub use describe::{DirInfo, LogInfo};
 pub use future_logs::ReplaceError;
 pub use load::LoadSummary;
 pub use names::{is_log_name, is_too_long_to_move};
-pub use open::LogManagerError;
 
 use changes::Changes;
 use housekeeping::Schedule;
@@ -76,10 +76,7 @@ pub struct LogManagerConfig {
     /// `log.segment.delete.delay.ms`: how long the files of a deleted partition stay on disk.
     pub file_delete_delay_ms: i64,
     /// `metadata.log.dir`. Only its space is managed here.
-    pub metadata_dir: Option<PathBuf>,
-    /// The cluster id to use if none of the log directories is formatted. If this is `None` too, opening the manager
-    /// fails.
-    pub cluster_id: Option<ClusterId>,
+    pub metadata_dir: PathBuf,
     /// `ottla.lost.log.dir.ids`.
     pub lost_dir_ids: Vec<DirectoryId>,
     /// How much space is kept free.
@@ -90,6 +87,7 @@ impl LogManagerConfig {
     /// Kafka's defaults, for these directories.
     pub fn new(node_id: NodeId, log_dirs: Vec<PathBuf>) -> Self {
         Self {
+            metadata_dir: log_dirs.first().cloned().unwrap_or_default(),
             log_dirs,
             node_id,
             recovery_threads_per_dir: NonZeroUsize::MIN.saturating_add(1),
@@ -101,11 +99,18 @@ impl LogManagerConfig {
             high_watermark_ms: 5_000,
             producer_expiration_check_ms: 600_000,
             file_delete_delay_ms: 60_000,
-            metadata_dir: None,
-            cluster_id: None,
             lost_dir_ids: Vec::new(),
             space: SpaceConfig::default(),
         }
+    }
+
+    /// Returns the log directories, and then the metadata directory if it is not one of them.
+    pub fn all_dirs(&self) -> Vec<PathBuf> {
+        let mut dirs = self.log_dirs.clone();
+        if !dirs.contains(&self.metadata_dir) {
+            dirs.push(self.metadata_dir.clone());
+        }
+        dirs
     }
 }
 
@@ -128,7 +133,9 @@ pub struct LogManager {
     unopened: Mutex<BTreeMap<TopicPartition, Unopened>>,
     /// See [`LogManager::set_in_sync_elsewhere`].
     in_sync_elsewhere: Mutex<std::collections::BTreeSet<TopicPartition>>,
-    missing: Mutex<missing::MissingDirs>,
+    replica_plan: Mutex<start::ReplicaPlan>,
+    /// The reports of the directories that stay unformatted.
+    unformatted: Mutex<Vec<Held>>,
     /// The stray logs that have committed records which the current logs lack.
     needed_strays: Mutex<Vec<duplicates::NeededStray>>,
     losses: Mutex<losses::Losses>,
@@ -144,8 +151,8 @@ struct Directory {
     dir: Arc<LogDir>,
     /// The directory's file lock; `None` after shutdown, or if the directory was never online.
     lock: Mutex<Option<DirLock>>,
-    /// False until the directory has its `meta.properties`. It may be the mount point of a missing disk.
-    is_formatted: AtomicBool,
+    /// True if the directory had no `meta.properties` when it was opened. It may be the mount point of a missing disk.
+    was_unformatted: bool,
     /// The clean shutdown marker found at startup, if any.
     clean: Option<CleanShutdown>,
     /// True once all logs of the directory are loaded. Until then, a shutdown writes neither the checkpoints nor the

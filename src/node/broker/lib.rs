@@ -38,7 +38,7 @@ mod transactions;
 pub use probe::Probe;
 pub use server::Running;
 pub use server::config_check::{certificate_warnings, check_config, login_warnings};
-pub use server::directories::{FormatOptions, check_holds_no_data, format};
+pub use server::directories::{FormatOptions, check_directories, format};
 pub use server::recovery::{back_up_metadata, stopped_node};
 
 #[cfg(feature = "probe")]

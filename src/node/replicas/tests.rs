@@ -13,6 +13,7 @@ use kafka_protocol::messages::{
 use metadata::records::{PartitionRecord, RegisterBrokerRecord, TopicRecord};
 use metadata::{Delta, Image, Record};
 use model::{BrokerEpoch, ClusterId, LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex};
+use storage::manager::start::{Plan, Survey};
 use storage::manager::{LogManager, LogManagerConfig};
 use storage::meta_properties::MetaProperties;
 use tokio::sync::{Mutex, mpsc, oneshot};
@@ -44,7 +45,11 @@ impl TestBroker {
         MetaProperties { cluster_id: ClusterId("c".into()), node_id: NodeId(1), directory_id }
             .write(dir.path(), now)
             .unwrap();
-        let logs = LogManager::open(LogManagerConfig::new(NodeId(1), vec![dir.path().to_owned()]), now).unwrap();
+        let dirs = LogManagerConfig::new(NodeId(1), vec![dir.path().to_owned()]);
+        let survey = Survey::read(&dirs, |_, _| io::Result::Ok(false)).unwrap();
+        let node = NodeConfig::from_settings(config::preset::single_node()).unwrap();
+        let Ok(Plan::Open(opening)) = survey.plan(&node, None) else { panic!("the directory is formatted") };
+        let logs = LogManager::open(dirs, opening, now).unwrap();
         let mut image = Image::default();
         for id in 1..=3 {
             let (broker_id, broker_epoch) = (NodeId(id), BrokerEpoch(10 + i64::from(id)));

@@ -10,7 +10,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use host::clock::monotonic;
 use host::sync::Mutex;
 use host::task::{Worker, compiled_once};
 use host::troubles::{Held, Trouble};
@@ -29,10 +28,6 @@ use crate::partitions::Partitions;
 
 /// How often the leaders are asked while a replica waits.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// How long a broker that starts with an unformatted log directory waits for other brokers to confirm that they lead
-/// the partitions that it may have lost. If the leader of such a partition has just failed, this time is enough for
-/// that leader's session to expire, and for another broker to take over.
-const NEW_DISK_PATIENCE: Duration = Duration::from_secs(15);
 
 /// The replicas of this broker that wait for another broker to lead.
 pub struct WaitingReplicas {
@@ -59,38 +54,18 @@ impl WaitingReplicas {
         Self { metadata, logs, partitions, others, replicas: Mutex::default(), on_added: Notify::new() }
     }
 
-    /// Compares the log directories with the metadata. Call it after the broker has registered, and before it loads its
-    /// logs.
+    /// Compares the log directories with the metadata, and formats new ones if that is safe. Call it after the broker
+    /// has registered, and before it loads its logs.
     ///
     /// # Errors
     /// The runtime is shutting down.
     #[compiled_once]
     pub async fn check_dirs(&self) -> Result<(), host::task::JoinError> {
         let (logs, assigned) = (self.logs.clone(), self.assigned_dirs());
-        let in_doubt = host::task::blocking(move || logs.survey_dirs(&assigned)).await?;
-        let deadline = monotonic().plus(NEW_DISK_PATIENCE);
-        let mut confirmed = self.ask_leaders(&in_doubt).await;
-        while monotonic() < deadline && self.is_new_disk_at_stake(&in_doubt, &confirmed) {
-            host::task::sleep(INTERVAL).await;
-            confirmed = self.ask_leaders(&in_doubt).await;
-        }
-        self.logs.set_led_elsewhere(confirmed.into_keys().collect_set());
-        Ok(())
-    }
-
-    /// Returns true if it is worth waiting longer for other brokers to confirm that they lead. An unformatted directory
-    /// may be the mount point of a missing disk. It therefore stays online only if other brokers lead all partitions
-    /// that may be on that disk. That can never happen if one of those partitions has no other replica.
-    fn is_new_disk_at_stake(&self, in_doubt: &BTreeSet<TopicPartition>, confirmed: &Confirmed) -> bool {
-        if self.logs.unformatted_dirs().is_empty() {
-            return false;
-        }
-        let published = self.metadata.published();
-        let has_other_replica = |at: &&TopicPartition| {
-            published.image.partition(&at.topic, at.partition).is_some_and(|it| it.replicas.len() > 1)
-        };
-        let unconfirmed = Vec::from_iter(in_doubt.iter().filter(|at| !confirmed.contains_key(at)));
-        !unconfirmed.is_empty() && unconfirmed.iter().all(has_other_replica)
+        let survey = host::task::blocking(move || logs.survey_replicas(assigned)).await?;
+        let confirmed = self.ask_leaders(&survey.in_doubt()).await;
+        let (logs, plan) = (self.logs.clone(), survey.plan(confirmed.into_keys().collect_set()));
+        host::task::blocking(move || logs.carry_out(plan, host::clock::now())).await
     }
 
     /// Starts the task that ends the waits.
@@ -203,20 +178,16 @@ impl WaitingReplicas {
         troubles.retain(|id, _| by_dir.contains_key(id));
         for (id, replicas) in by_dir {
             let Some(example) = replicas.first() else { continue };
-            let whereabouts = match self.logs.unformatted_dirs().first() {
-                Some(path) => format!("{} is not formatted", path.display()),
-                None => "no entry of log.dirs has this directory.id".to_owned(),
-            };
             let cause = format!(
-                "{whereabouts}, so replicas that no other broker leads are offline: {example} ({} in all)",
+                "no entry of log.dirs has this directory.id, so replicas that no other broker leads are offline: \
+                 {example} ({} in all). Mount the disk or put it back into log.dirs, and restart the node. Only if it \
+                 is gone for good, first set ottla.lost.log.dir.ids={id}, which gives up those records",
                 replicas.len()
             );
-            let trouble = troubles.entry(id).or_default();
-            if trouble.is_none() {
-                let advice = Trouble::MissingDirectory.advice();
-                tracing::warn!(%id, "a log directory is missing: {cause}; {advice}");
+            if !troubles.contains_key(&id) {
+                tracing::warn!(%id, "a log directory is missing: {cause}");
             }
-            Trouble::MissingDirectory.keep(trouble, id, cause);
+            Trouble::MissingDirectory.keep(troubles.entry(id).or_default(), id, cause);
         }
     }
 

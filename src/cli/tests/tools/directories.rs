@@ -51,3 +51,25 @@ fn a_container_formats_no_volume_that_may_be_missing() {
     configure(&setup, "log.dirs=data\nmetadata.log.dir=data");
     assert!(refusal().contains("has data of an earlier cluster"));
 }
+
+#[test]
+fn check_config_fails_only_for_what_data_shows_and_changes_nothing() {
+    let setup = Setup::new("log.dirs=a,b");
+    let check = |is_valid: bool, words: &str| {
+        let output = setup.command(&["check-config", "server.properties"]).output().unwrap();
+        let said = String::from_utf8(output.stdout).unwrap();
+        assert!(output.status.success() == is_valid && said.contains(words), "{words}: {said}");
+    };
+    check(true, "note: no directory is formatted");
+    assert!(!setup.dir.path().join("a").exists());
+
+    // The node holds the locks meanwhile.
+    let _node = setup.start().unwrap();
+    configure(&setup, "log.dirs=a,b,c");
+    check(true, "/c is not formatted: a start formats it");
+    configure(&setup, "log.dirs=c,b");
+    check(true, "note: a start would fail at present: ");
+    configure(&setup, "log.dirs=b,a");
+    check(false, "invalid: the metadata log is in ");
+    assert!(!setup.dir.path().join("c").exists());
+}

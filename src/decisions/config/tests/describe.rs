@@ -195,6 +195,6 @@ fn the_fetchers_of_a_large_host_are_described_and_changed_from_the_number_that_r
 #[test]
 fn the_default_of_fetchers_leaves_a_container_its_right_to_format() {
     let mut config = NodeConfig::from_settings(config::preset::single_node()).unwrap();
-    config.may_format_all_log_dirs = true;
-    assert!(config.with_default_fetchers(4).unwrap().may_format_all_log_dirs);
+    config.container_cluster_id = Some("id".to_owned());
+    assert_eq!(config.with_default_fetchers(4).unwrap().container_cluster_id.as_deref(), Some("id"));
 }

@@ -58,7 +58,7 @@ const WARNING: Effect = Effect::Warning;
 const RENEW: &str = "renew it; see \"Renewing certificates\" in docs/security.md";
 const RETRIES: &str = "remove the cause; the node keeps trying";
 const CONNECTION: &str = "check that the nodes can connect to each other: their addresses, credentials and ACLs";
-const FREE_SPACE: &str = "see \"The disk is full\" in docs/operations.md";
+const FREE_SPACE: &str = "see \"The disk is full\" in docs/disks.md";
 
 troubles! {
     InternalTopic "internal_topic" OUTAGE "cannot create",
@@ -91,17 +91,14 @@ troubles! {
     Disk "disk" DEGRADED "has slow or stalled writes to", "check the disk; the node catches up when the disk recovers";
     DiskFull "disk_full" OUTAGE "has a full disk at", FREE_SPACE;
     DiskFilling "disk_filling" WARNING "is running out of space at", FREE_SPACE;
-    Log "log" DEGRADED "cannot open the log of", "see \"A damaged log\" in docs/operations.md";
-    MissingDirectory "missing_directory" DEGRADED "lacks the log directory",
-        "mount the disk or put the directory back into log.dirs, and restart the broker; if the disk is gone for good, \
-         add the directory's id to ottla.lost.log.dir.ids, which gives up the records that no other broker has; \
-         see \"A missing disk\" in docs/recovery.md";
-    TwoLogs "two_logs" DEGRADED "has two different logs of", "see \"Two logs of one partition\" in docs/recovery.md";
+    Log "log" DEGRADED "cannot open the log of", "see \"A damaged log\" in docs/disks.md";
+    MissingDirectory "missing_directory" DEGRADED "lacks the log directory", "see \"A missing disk\" in docs/disks.md";
+    TwoLogs "two_logs" DEGRADED "has two different logs of", "see \"Two logs of one partition\" in docs/disks.md";
     StrayRecords "stray_records" WARNING "has set aside committed records in",
         "produce the records that you need again, then delete that folder; \
-         see \"Two logs of one partition\" in docs/recovery.md";
+         see \"Two logs of one partition\" in docs/disks.md";
     OtherCluster "other_cluster" WARNING "gets requests with another cluster's id from",
-        "check that the disks of both nodes are mounted; see \"A new cluster by mistake\" in docs/recovery.md";
+        "check that the disks of both nodes are mounted; see \"A new cluster by mistake\" in docs/disks.md";
     Metadata "metadata" DEGRADED "has a damaged copy of the metadata in",
         "run `ottla metadata backup`, and check the disk; see \"One damaged copy\" in docs/recovery.md";
     MetadataReplaced "metadata_replaced" WARNING "has replaced a damaged copy of the metadata in", "check the disk";

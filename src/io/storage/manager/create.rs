@@ -115,8 +115,8 @@ impl LogManager {
     /// logs, cordoned, full and slow directories are avoided if possible. If a directory fails during the call, the same
     /// rules choose another directory.
     ///
-    /// A log whose assigned directory is not online may exist on a disk that has failed or is missing. The module
-    /// `missing` explains when a new log may be created in that case.
+    /// A log whose assigned directory is not online may exist on a disk that has failed or is missing. The tables in
+    /// `start/cases.rs` say when a new log may be created in that case.
     pub fn get_or_create_all(&self, specs: Vec<LogSpec>) -> Vec<Result<Arc<Log>, CreateError>> {
         let change = self.changes.begin();
         let names: Vec<TopicPartition> = specs.iter().map(|spec| spec.at.clone()).collect();
@@ -176,22 +176,14 @@ impl LogManager {
         if self.unopened.lock().contains_key(at) {
             return Err(CreateError::Corrupt(at.clone()));
         }
-        let future_topic_id = self.future_logs.read().get(at).map(|hosted| hosted.log.topic_id());
-        match future_topic_id {
-            None => Ok(None),
-            // Discard a future log left over from a deleted topic with the same name.
-            Some(Some(other)) if other != spec.topic_id => {
-                change.of(at, || self.discard_future_log_locked(at));
-                Ok(None)
-            }
-            // Only the future log was found, so the current log is in a directory that has failed or is missing.
-            Some(_) if self.has_failed_dir() => Err(CreateError::Offline(at.clone())),
-            Some(_) if spec.is_led_elsewhere => {
-                change.of(at, || self.discard_future_log_locked(at));
-                Ok(None)
-            }
-            Some(_) => Err(CreateError::AwaitsLeader(at.clone())),
+        let Some((future_log, _)) = self.future_log(at) else { return Ok(None) };
+        // Only a future log was found. Unless it is left over from a deleted topic with the same name, the current log
+        // is in a directory that has failed or is missing.
+        if future_log.topic_id().is_none_or(|id| id == spec.topic_id) {
+            self.check_may_create(spec, true)?;
         }
+        change.of(at, || self.discard_future_log_locked(at));
+        Ok(None)
     }
 
     /// Returns the number of logs in each directory. With only one directory, the count is not needed and is left at 0.
@@ -210,9 +202,7 @@ impl LogManager {
     /// directory that has failed or is missing, or if no directory is online.
     fn choose_dir(&self, spec: &LogSpec, counts: &mut [usize]) -> Result<Arc<LogDir>, CreateError> {
         let assigned_dir = self.dirs().find(|dir| dir.is_online() && Some(dir.id()) == spec.assigned);
-        if assigned_dir.is_none() {
-            self.check_may_create_elsewhere(spec)?;
-        }
+        self.check_may_create(spec, false)?;
         let preferred = spec.placed.clone().or_else(|| self.preferred_dirs.lock().remove(&spec.at));
         let preferred = preferred.filter(|dir| dir.is_online());
         let online = self.dirs().zip(counts.iter()).filter(|(dir, _)| dir.is_online());

@@ -1,18 +1,5 @@
-//! Chooses which log to keep if several log directories have a copy of the same partition.
-//!
-//! A disk that returns after a failure brings back logs that were meanwhile created again in another directory. Apache
-//! Kafka also leaves two copies behind if it is killed at the end of a move. The only good copy must never be
-//! discarded, so the broker applies the first case that holds:
-//!
-//! | case | the broker keeps |
-//! |---|---|
-//! | another broker leads the partition | the copy in the assigned directory, which then catches up with that leader |
-//! | the assigned directory is missing, and may have a newer copy than those found | no copy yet |
-//! | one copy has all records of the others, except uncommitted ones that a later leader has replaced | that copy |
-//! | none of these cases holds | no copy yet |
-//!
-//! The other copies get the suffix `-stray`. If no copy is kept yet, the replica is offline until another broker leads
-//! the partition, or the operator has acted.
+//! Keeps the log that [`cases::choose_copy`] has chosen among a partition's logs, and gives the others the suffix
+//! `-stray`. If none is chosen, the replica is offline until another broker leads the partition, or the operator acts.
 
 use std::cmp::Reverse;
 use std::path::PathBuf;
@@ -22,6 +9,7 @@ use model::{DirectoryId, LeaderEpoch, LogSummary, Offset, TopicPartition};
 use sorting::Order as _;
 
 use super::changes::Change;
+use super::start::cases::{self, FoundLog};
 use super::{CreateError, Hosted, LogManager, LogSpec, Unopened, names};
 use crate::log::Log;
 use crate::meta_properties::MetaProperties;
@@ -51,27 +39,21 @@ impl LogManager {
         mut copies: Vec<Hosted>,
         assigned: Option<DirectoryId>,
     ) -> Option<Hosted> {
-        let lacks_assigned = assigned.is_some_and(|id| self.is_missing(id) && !self.has_id_moved_away(at, id));
-        let may_be_outdated = lacks_assigned && copies.iter().all(|copy| self.is_left_over(at, copy));
-        if copies.len() == 1 && !may_be_outdated {
+        let is_dir_missing = assigned.is_some_and(|id| self.is_missing(id) && !self.has_id_moved_away(at, id));
+        if copies.len() == 1 && !is_dir_missing {
             return copies.pop();
         }
         copies.order_by_key(|copy| {
             let is_assigned = Some(copy.dir.id()) == assigned;
             Reverse((is_assigned, summary(&copy.log).last_epoch(), copy.log.end_offset()))
         });
-        let chosen = if self.was_led_elsewhere(at) {
-            Some(0)
-        } else if may_be_outdated {
-            None
-        } else {
-            copies.iter().position(|copy| copies.iter().all(|other| covers(&copy.log, &other.log)))
-        };
-        if let Some(chosen) = chosen {
+        let found = Vec::from_iter(copies.iter().map(|copy| self.examine(at, copy)));
+        let is_led_elsewhere = self.replica_plan.lock().led_elsewhere.contains(at);
+        if let Some(chosen) = cases::choose_copy(&found, is_dir_missing, is_led_elsewhere) {
             return Some(self.keep(at, copies, chosen));
         }
-        // If the cause is a missing directory, report nothing here: that directory has its own report.
-        let _trouble = (!may_be_outdated).then(|| report_difference(at, &copies));
+        // If the directory is missing, report nothing here: that directory has its own report.
+        let _trouble = (!is_dir_missing).then(|| report_difference(at, &copies));
         let (path, dir) = copies.first().map(|copy| (copy.log.dir(), copy.dir.clone()))?;
         self.unopened.lock().insert(at.clone(), Unopened { path, dir, awaited: None, undecided: copies, _trouble });
         None
@@ -148,17 +130,15 @@ impl LogManager {
     /// This happens when a controller's metadata log is moved out of a log directory. The directory id moves with the
     /// metadata log, and the partitions stay behind under a new id. So no disk is missing.
     fn has_id_moved_away(&self, at: &TopicPartition, id: DirectoryId) -> bool {
-        let Some(dir) = &self.config.metadata_dir else { return false };
+        let dir = &self.config.metadata_dir;
         let Ok(Some(meta)) = MetaProperties::read(dir) else { return false };
         meta.directory_id == Some(id) && !host::fs::exists(dir.join(at.to_string()))
     }
 
-    /// Returns true if `copy` may be an outdated log of a replicated partition, left over from earlier use of its log
-    /// directory. The sign is that the directory's high watermark checkpoint lists the partition. That checkpoint would
-    /// not list a log that an operator has just moved here from the assigned directory.
-    fn is_left_over(&self, at: &TopicPartition, copy: &Hosted) -> bool {
-        let is_listed = self.directory(&copy.dir).is_some_and(|it| it.checkpoints.has_high_watermark(at));
-        copy.log.config().is_replicated && is_listed
+    fn examine(&self, at: &TopicPartition, Hosted { log, dir }: &Hosted) -> FoundLog {
+        let is_listed = self.directory(dir).is_some_and(|it| it.checkpoints.has_high_watermark(at));
+        let (is_damaged, is_left_over) = (log.repair().has_damage(), log.config().is_replicated && is_listed);
+        FoundLog { summary: summary(log), is_damaged, is_left_over }
     }
 
     fn keep(&self, at: &TopicPartition, mut copies: Vec<Hosted>, chosen: usize) -> Hosted {
@@ -187,27 +167,6 @@ fn summary(log: &Log) -> LogSummary {
     // once, so use its log end offset instead.
     let high_watermark = if log.config().is_replicated { log.high_watermark() } else { end };
     LogSummary { start: log.start_offset(), high_watermark, end, epochs, ..LogSummary::default() }
-}
-
-/// Returns true if no data is lost by keeping `log` and setting `other` aside.
-fn covers(log: &Log, other: &Log) -> bool {
-    let (ours, theirs) = (summary(log), summary(other));
-    if std::ptr::eq(log, other) || theirs.is_blank() {
-        return true;
-    }
-    if log.repair().has_damage() {
-        return false;
-    }
-    // It is acceptable that `log` lacks the last records of `other`, if they were never committed and a later leader
-    // has written different records at those offsets. That can happen when a leader's disk dies. But the two logs must
-    // have their first records in common. Otherwise `log` may have been started from scratch, without any of the
-    // records in `other`.
-    let fork = ours.keeps_of(&theirs);
-    let is_tail_replaced = fork > Offset(0)
-        && fork >= theirs.high_watermark
-        && ours.high_watermark > fork
-        && ours.last_epoch() > theirs.last_epoch();
-    ours.covers(&theirs) || is_tail_replaced
 }
 
 /// Writes the [`LAST_COMMITTED_FILE`] of `stray`, if `kept` lacks any of its committed records.

@@ -68,7 +68,6 @@ impl LogManager {
         now: Timestamp,
     ) -> LoadSummary {
         let started = host::clock::monotonic();
-        self.format_new_dirs(now);
         // Remove the clean shutdown markers only now, just before the logs are opened. A startup that fails earlier has
         // changed no log, and must not count as an unclean shutdown.
         for directory in self.dirs.iter().filter(|directory| directory.clean.is_some() && directory.dir.is_online()) {
@@ -184,9 +183,7 @@ impl LogManager {
     }
 
     /// Decides which future logs resume copying. If a partition has only a future log, that log becomes the current
-    /// log. This happens when a move was interrupted while swapping the two logs, or when the future log is the only
-    /// copy left. But the future log is not promoted if the current log is corrupt, or may be in a directory that is
-    /// offline or missing.
+    /// log, unless the current log is corrupt, or may be in a directory that is offline or missing.
     fn resolve_future_logs(
         &self,
         logs: &mut BTreeMap<TopicPartition, Hosted>,
@@ -194,6 +191,7 @@ impl LogManager {
     ) -> BTreeMap<TopicPartition, Hosted> {
         let mut future_logs = BTreeMap::new();
         for (at, hosted) in found {
+            let may_promote = self.replica_plan.lock().promotes_future_logs(self.has_offline());
             let current = logs.get(&at);
             let is_surplus =
                 future_logs.contains_key(&at) || current.is_some_and(|current| Arc::ptr_eq(&current.dir, &hosted.dir));
@@ -205,7 +203,7 @@ impl LogManager {
             } else if let Some(current) = current {
                 current.log.compaction().pause();
                 future_logs.insert(at, hosted);
-            } else if self.has_offline() || self.has_missing_dir() || self.unopened.lock().contains_key(&at) {
+            } else if !may_promote || self.unopened.lock().contains_key(&at) {
                 tracing::warn!(partition = %at, "found only a future log; the current log may be corrupt, offline or missing");
                 future_logs.insert(at, hosted);
             } else {

@@ -2,9 +2,8 @@
 
 mod company;
 mod damaged_metadata;
-mod founding;
-mod metadata_dir;
 pub(super) mod permissions;
+mod preview;
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -17,16 +16,18 @@ use controller::{Controller, scram_record};
 use controller_server::{Addresses, MetadataFetcher, VoterTransport};
 use metadata::records::ControllerEndpoint;
 use model::{ClusterId, DirectoryId, NodeId};
+use quorum::recovery::is_newer_copy;
 use quorum::{
     ElectionConfig, Endpoint, Format, InitialVoters, MetadataLogConfig, Observer, ObserverConfig, Quorum, QuorumConfig,
 };
 use security::add_scram::NewUser;
+use storage::manager::start::{Plan, Survey};
 use storage::manager::{LogManager, LogManagerConfig};
 use storage::meta_properties::MetaProperties;
 use storage::space::SpaceConfig;
 
 pub use damaged_metadata::open_or_copy_anew;
-pub use founding::check_holds_no_data;
+pub use preview::check_directories;
 
 /// Options of [`format()`], named after those of `kafka-storage format`.
 #[derive(Clone, Debug, Default)]
@@ -50,13 +51,11 @@ pub struct FormatOptions {
 pub fn format(config: &NodeConfig, cluster_id: &str, options: FormatOptions) -> anyhow::Result<Vec<String>> {
     let voters = initial_voters(config, &options)?;
     let FormatOptions { ignore_formatted, features, users, .. } = options;
-    let dirs = paths(config)?;
-    let metadata_dir = absolute(&config.metadata_log_dir)?;
     let options = Format {
         cluster_id: ClusterId(cluster_id.to_owned()),
         node_id: config.node_id,
-        metadata_log_dir: (dirs.first() != Some(&metadata_dir)).then_some(metadata_dir),
-        log_dirs: dirs,
+        metadata_log_dir: Some(absolute(&config.metadata_log_dir)?),
+        log_dirs: paths(config)?,
         voters,
         ignore_formatted,
         features,
@@ -97,64 +96,76 @@ fn recovery_threads_per_dir(config: &NodeConfig, processors: usize) -> NonZeroUs
     NonZeroUsize::new(threads).unwrap_or(NonZeroUsize::MIN)
 }
 
-/// Opens the log directories. Formats them first if none is formatted, and nothing suggests that this node belongs to a
-/// cluster with other nodes.
-pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
-    founding::format_if_new(config.clone()).await?;
-    host::task::blocking(move || {
-        let dirs = paths(&config)?;
-        check_migrated(&config, &dirs)?;
-        let metadata_dir = absolute(&config.metadata_log_dir)?;
-        metadata_dir::check(&config, &metadata_dir, &dirs)?;
-        let mut cluster_id = None;
-        if config.may_format_all_log_dirs {
-            cluster_id = MetaProperties::read(&metadata_dir)?.map(|meta| meta.cluster_id);
-        }
-        let logs = &config.logs;
-        let settings = LogManagerConfig {
-            recovery_threads_per_dir: recovery_threads_per_dir(&config, host::task::processors()),
-            initial_task_delay_ms: logs.initial_task_delay_ms,
-            retention_check_ms: logs.retention_check_interval_ms,
-            file_delete_delay_ms: logs.segment_delete_delay_ms,
-            flush_check_ms: logs.flush_scheduler_interval_ms,
-            recovery_point_ms: i64::from(logs.flush_offset_checkpoint_interval_ms),
-            log_start_ms: i64::from(logs.flush_start_offset_checkpoint_interval_ms),
-            high_watermark_ms: config.replication.high_watermark_checkpoint_interval_ms,
-            producer_expiration_check_ms: i64::from(config.transactions.producer_id_expiration_check_interval_ms),
-            metadata_dir: Some(metadata_dir.clone()),
-            cluster_id,
-            lost_dir_ids: config.lost_log_dir_ids.clone(),
-            space: SpaceConfig {
-                min_free_bytes: logs.min_free_bytes.try_into().ok(),
-                reserve_bytes: logs.reserve_bytes.try_into().ok(),
-            },
-            ..LogManagerConfig::new(config.node_id, dirs)
-        };
-        let logs = LogManager::open(settings, host::clock::now())?;
-        metadata_dir::set_older_logs_aside(&metadata_dir, &logs)?;
-        // A node without the broker role formats its new directories right away. A broker does that later, because it
-        // must first check that a directory which looks new is not the empty mount point of a missing disk.
-        if !config.is_broker {
-            logs.format_new_dirs(host::clock::now());
-        }
-        Ok(logs)
-    })
-    .await?
+/// Reads the directories, and decides what a start does with them. Takes no lock, and writes nothing.
+async fn plan(config: &NodeConfig) -> anyhow::Result<Plan> {
+    let settings = manager_config(config)?;
+    let survey = host::task::blocking(move || Survey::read(&settings, is_newer_copy)).await??;
+    // Look for company only if it matters, because that may have to wait for DNS.
+    let may_found = survey.is_unformatted() && config.container_cluster_id.is_none();
+    let company = if may_found { company::sign_of_company(config).await } else { None };
+    Ok(survey.plan(config, company.as_deref())?)
 }
 
-/// Refuses the directories of a broker that still uses ZooKeeper. The KRaft metadata does not list that broker's
-/// partitions, so all its logs would be renamed as stray (not assigned to this broker). A broker that has been migrated
-/// to KRaft (KIP-866) is accepted. We recognise it because it has a copy of the metadata log and is not a controller.
-fn check_migrated(config: &NodeConfig, dirs: &[PathBuf]) -> anyhow::Result<()> {
-    let Some(dir) = dirs.iter().find(|dir| MetaProperties::is_from_zookeeper(dir)) else { return Ok(()) };
-    if config.is_controller || !host::fs::exists(absolute(&config.metadata_log_dir)?.join(quorum::METADATA_DIR)) {
-        bail!(
-            "{} was formatted by a broker that used ZooKeeper: migrate its cluster to KRaft with Apache Kafka first, \
-             and keep the node a broker only",
-            dir.display()
-        );
+/// Opens the log directories, after formatting them if the plan says so.
+pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
+    let mut planned = plan(&config).await?;
+    if !matches!(planned, Plan::Open(_)) {
+        let node = config.clone();
+        host::task::blocking(move || format_as_planned(&node, planned)).await?.context("formatting failed")?;
+        planned = plan(&config).await?;
+    }
+    let Plan::Open(opening) = planned else { bail!("the directories were emptied while the node started") };
+    let settings = manager_config(&config)?;
+    let logs = host::task::blocking(move || LogManager::open(settings, opening, host::clock::now())).await??;
+    // Keep the id of the directories and only warn, as Kafka's image does.
+    if config.container_cluster_id.as_ref().is_some_and(|id| *id != logs.cluster_id().0) {
+        tracing::warn!("CLUSTER_ID has no effect: the directories belong to cluster {}", logs.cluster_id());
+    }
+    Ok(logs)
+}
+
+fn format_as_planned(config: &NodeConfig, plan: Plan) -> anyhow::Result<()> {
+    let dir = absolute(&config.metadata_log_dir)?;
+    match plan {
+        Plan::FoundCluster => {
+            let cluster_id = host::random::uuid().to_string();
+            format(config, &cluster_id, FormatOptions { standalone: config.voters.is_empty(), ..Default::default() })?;
+            let advice = "if this node has had data, stop it, and check log.dirs and the mounts";
+            tracing::info!("founded the new cluster {cluster_id}, because {} was empty; {advice}", dir.display());
+        }
+        Plan::FormatAll(cluster_id) => {
+            format(config, &cluster_id, FormatOptions::default())?.iter().for_each(|line| tracing::info!("{line}"));
+        }
+        Plan::FormatMetadataDir(cluster_id) => {
+            let meta = MetaProperties { cluster_id, node_id: config.node_id, directory_id: Some(host::random::uuid()) };
+            meta.write(&dir, host::clock::now())?;
+            tracing::info!(dir = %dir.display(), "formatted the directory that the metadata log was moved to");
+        }
+        Plan::Open(_) => {}
     }
     Ok(())
+}
+
+fn manager_config(config: &NodeConfig) -> anyhow::Result<LogManagerConfig> {
+    let logs = &config.logs;
+    Ok(LogManagerConfig {
+        recovery_threads_per_dir: recovery_threads_per_dir(config, host::task::processors()),
+        initial_task_delay_ms: logs.initial_task_delay_ms,
+        retention_check_ms: logs.retention_check_interval_ms,
+        file_delete_delay_ms: logs.segment_delete_delay_ms,
+        flush_check_ms: logs.flush_scheduler_interval_ms,
+        recovery_point_ms: i64::from(logs.flush_offset_checkpoint_interval_ms),
+        log_start_ms: i64::from(logs.flush_start_offset_checkpoint_interval_ms),
+        high_watermark_ms: config.replication.high_watermark_checkpoint_interval_ms,
+        producer_expiration_check_ms: i64::from(config.transactions.producer_id_expiration_check_interval_ms),
+        metadata_dir: absolute(&config.metadata_log_dir)?,
+        lost_dir_ids: config.lost_log_dir_ids.clone(),
+        space: SpaceConfig {
+            min_free_bytes: logs.min_free_bytes.try_into().ok(),
+            reserve_bytes: logs.reserve_bytes.try_into().ok(),
+        },
+        ..LogManagerConfig::new(config.node_id, paths(config)?)
+    })
 }
 
 /// Waits for a directory failure that stops the node, and returns the reason. The node stops if all log directories

@@ -9,6 +9,8 @@ use metadata::Record;
 use metadata::features::ELR_VERSION;
 use metadata::records::UserScramCredentialRecord;
 use model::{ClusterId, NodeId, Timestamp};
+pub use storage::dirs::METADATA_DIR;
+use storage::dirs::{FORMAT_MARK, GIVEN_UP_FILE};
 use storage::meta_properties::{self, MetaProperties, MetaPropertiesError};
 
 use super::control::Voter;
@@ -18,8 +20,6 @@ use super::snapshot::{self, KraftState, SnapshotId};
 
 /// The file with the bootstrap records, in each log directory.
 pub const BOOTSTRAP_FILE: &str = "bootstrap.checkpoint";
-/// The name of the metadata log's partition directory.
-pub const METADATA_DIR: &str = "__cluster_metadata-0";
 /// The lowest and the highest kraft.version that a voter supports.
 pub(crate) const KRAFT_VERSIONS: (i16, i16) = (0, 1);
 
@@ -183,6 +183,10 @@ fn format_dir(
     let own = voters.iter().find(|voter| voter.id == what.node_id);
     let directory_id = own.map_or_else(host::random::uuid, |voter| voter.directory_id);
     host::fs::create_dir_all_durably(dir)?;
+    if what.log_dirs.iter().any(|log_dir| log_dir == dir) {
+        // The next step syncs the directory.
+        host::fs::write_whole(dir.join(GIVEN_UP_FILE), FORMAT_MARK.as_bytes())?;
+    }
     write_bootstrap(dir, records, now)?;
     if !voters.is_empty() {
         write_voters(dir, voters, now)?;

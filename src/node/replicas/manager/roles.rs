@@ -195,7 +195,10 @@ impl ReplicaManager {
             return self.give_up_unopened(it);
         }
         let is_damaged_and_replicated = matches!(error, CreateError::Corrupt(_)) && it.registered.replicas.len() > 1;
-        if is_damaged_and_replicated || self.logs.get(at).is_none() && self.logs.future_log(at).is_some() {
+        let has_only_future_log = self.logs.get(at).is_none() && self.logs.future_log(at).is_some();
+        // An assignment to a missing directory must stay: see `await_leader`.
+        let is_dir_missing = it.registered.directory(self.metadata.id()).is_some_and(|dir| self.logs.is_missing(dir));
+        if is_damaged_and_replicated || (has_only_future_log && !is_dir_missing) {
             // Either the log is damaged and other replicas exist, or this broker has only the future log of an
             // unfinished move between directories. Report the replica's directory as lost, so that the controller lets
             // another broker lead.

@@ -1,7 +1,9 @@
 //! Problems of brokers and their disks.
 
 use client::ClientError;
+use host::troubles::Trouble;
 use kafka_protocol::messages::DescribeLogDirsResponse;
+use wire::own_fields::{self, NodeTroubles};
 
 use super::problem::Severity::{Degraded, Outage, Risk};
 use super::problem::{Problem, problem};
@@ -36,7 +38,7 @@ pub fn down(
     let hosted = Vec::from_iter(partitions.iter().filter(|partition| partition.replicas.contains(&id)));
     let advice = match offline {
         0 if !hosted.iter().all(|partition| partition.has_spare_broker(running)) => {
-            "start it; if it is gone for good, replace it: see \"A lost disk\" in docs/operations.md".to_owned()
+            "start it; if it is gone for good, replace it: see \"A lost disk\" in docs/disks.md".to_owned()
         }
         0 if !hosted.is_empty() => {
             format!("start it; if it is gone for good, replace it, or run `{drain}` and `{unregister}`")
@@ -59,11 +61,17 @@ pub fn silent(id: i32, error: &ClientError, partitions: &[PartitionState]) -> Pr
 pub fn log_dirs(id: i32, response: &DescribeLogDirsResponse, max_usage: u8) -> Vec<Problem> {
     let subject = format!("broker {id}");
     let mut problems = Vec::new();
+    let reported: NodeTroubles = own_fields::get(&response.unknown_tagged_fields).unwrap_or_default();
     for dir in &response.results {
         let path = &*dir.log_dir;
+        // An unformatted directory needs no repair. The broker itself reports it, with the remedy.
+        let as_missing = format!("{} {path}", Trouble::MissingDirectory.what());
+        if reported.troubles.iter().any(|trouble| trouble.what.trim_end_matches(" and others") == as_missing) {
+            continue;
+        }
         if dir.error_code != 0 {
             let message = format!("the log directory {path} is offline");
-            let advice = "repair the disk and restart the broker, or see \"A lost disk\" in docs/operations.md";
+            let advice = "repair the disk and restart the broker, or see \"A lost disk\" in docs/disks.md";
             problems.push(problem(Degraded, &subject, message, advice));
         } else if let Some(usage) = usage(dir.total_bytes, dir.usable_bytes).filter(|usage| *usage > max_usage.into()) {
             let message = format!("the disk of {path} is {usage} % full");
@@ -87,8 +95,25 @@ mod tests {
     fn a_drain_is_advised_only_if_another_broker_can_take_the_replicas() {
         let partitions = [PartitionState { leader: Some(1), replicas: vec![1, 2, 3], ..PartitionState::default() }];
         let text = |running: &[i32]| down(3, running, &partitions, &[], &str::to_owned).to_string();
-        assert!(text(&[1, 2]).ends_with("replace it: see \"A lost disk\" in docs/operations.md"), "{}", text(&[1, 2]));
+        assert!(text(&[1, 2]).ends_with("replace it: see \"A lost disk\" in docs/disks.md"), "{}", text(&[1, 2]));
         assert!(text(&[1, 2, 4]).contains("run `broker drain 3`"), "{}", text(&[1, 2, 4]));
+    }
+
+    #[test]
+    fn a_repair_is_advised_only_for_an_offline_directory_that_the_broker_does_not_report_as_missing() {
+        use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
+
+        let offline =
+            |path: &'static str| DescribeLogDirsResult::default().with_log_dir(path.into()).with_error_code(56);
+        let missing = own_fields::NodeTrouble { what: "lacks the log directory /b".to_owned(), ..Default::default() };
+        let response = DescribeLogDirsResponse::default()
+            .with_results(vec![offline("/a"), offline("/b")])
+            .with_unknown_tagged_fields(own_fields::with(&NodeTroubles {
+                troubles: vec![missing],
+                ..Default::default()
+            }));
+        let messages = Vec::from_iter(log_dirs(1, &response, 90).into_iter().map(|problem| problem.message));
+        assert_eq!(messages, ["the log directory /a is offline"]);
     }
 
     #[test]

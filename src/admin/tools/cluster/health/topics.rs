@@ -27,7 +27,7 @@ pub struct Context<'a> {
 
 /// A caution that follows the advice to start brokers. If a broker returns with an empty disk, some controllers elect
 /// its empty replica as leader, which loses the partition's records.
-const IF_DISK_IS_LOST: &str = "but if a broker has lost a disk, first see \"A lost disk\" in docs/operations.md";
+const IF_DISK_IS_LOST: &str = "but if a broker has lost a disk, first see \"A lost disk\" in docs/disks.md";
 
 impl Context<'_> {
     /// Returns the advice for partitions whose replicas on the brokers `absent` are offline or out of sync. `first` is
@@ -149,7 +149,7 @@ mod tests {
             partition(3, None, &[2, 3], &[2]),
         ];
         let expected = "\
-topic orders: partition 3: no leader; start brokers 2,3; but if a broker has lost a disk, first see \"A lost disk\" in docs/operations.md
+topic orders: partition 3: no leader; start brokers 2,3; but if a broker has lost a disk, first see \"A lost disk\" in docs/disks.md
 topic orders: partition 2: below min.insync.replicas=2, so acks=all is rejected; start brokers 2,3
 topic orders: partition 1: under-replicated; start broker 3
 ";

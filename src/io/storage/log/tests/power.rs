@@ -101,7 +101,7 @@ impl World {
                 (0..self.dirs).map(|dir| self.root.path().join(dir.to_string())).collect(),
             )
         };
-        let logs = LogManager::open(config, self.now).unwrap();
+        let logs = crate::manager::tests::try_open(config, self.now).unwrap();
         let is_stray = |partition: &TopicPartition, id: Option<TopicId>| {
             self.topics.get(partition).is_none_or(|(known, _)| id.is_some_and(|id| id != *known))
         };

@@ -65,7 +65,7 @@ fn the_log_with_the_highest_dirty_ratio_is_compacted_first() {
             logs.shutdown(BrokerEpoch(1));
         }
         drop(logs.dirs[0].lock.lock().take());
-        let again = LogManager::open(config(root.path(), 1), now()).unwrap();
+        let again = try_open(config(root.path(), 1), now()).unwrap();
         again.load(|topic| compacted(topic.as_str() == "all"), |_, _| false, |_| None, now());
         assert_eq!(again.get(&at("half", 0)).unwrap().compaction().checkpoint(), Some(Offset(17)));
         again.dirs[0].lock.lock().take();
@@ -213,7 +213,7 @@ fn a_compacted_log_keeps_its_records_when_it_is_moved_to_a_new_disk_by_hand() {
     host::fs::create_dir_all(root.path().join("1")).unwrap();
     host::fs::rename(root.path().join("0/t-0"), root.path().join("1/t-0")).unwrap();
     for when in ["after the move", "after a crash"] {
-        let logs = LogManager::open(config(root.path(), 2), now()).unwrap();
+        let logs = try_open(config(root.path(), 2), now()).unwrap();
         logs.load(|_| compacted(false), |_, _| false, |_| None, now());
         assert_eq!(logs.get(&at("t", 0)).unwrap().end_offset(), Offset(3), "{when}");
         assert!(logs.dirs().all(|dir| logs.write_checkpoints(dir)));
@@ -227,7 +227,7 @@ fn recovery_does_not_mistake_lost_records_in_a_new_log_for_a_compaction_gap() {
     let path = filled(&logs, "t", 3, compacted(false)).dir().join("00000000000000000000.log");
     drop(logs);
     host::fs::File::open_rw(path).unwrap().set_len(0).unwrap();
-    let logs = LogManager::open(config(root.path(), 1), now()).unwrap();
+    let logs = try_open(config(root.path(), 1), now()).unwrap();
     logs.load(|_| compacted(false), |_, _| false, |_| None, now());
     assert_eq!(logs.get(&at("t", 0)).unwrap().end_offset(), Offset(0));
 }
@@ -263,7 +263,7 @@ fn a_maximum_lag_has_all_committed_offsets_compacted_without_a_write() {
     logs.shutdown(BrokerEpoch(1));
     drop(logs);
 
-    let logs = LogManager::open(config(root.path(), 1), now()).unwrap();
+    let logs = try_open(config(root.path(), 1), now()).unwrap();
     logs.load(|_| compacted(false), |_, _| false, |_| None, now());
     let log = logs.get(&at("__consumer_offsets", 0)).unwrap();
     assert_eq!(compact(&logs), None);

@@ -107,7 +107,7 @@ impl Node {
         for directory in &self.logs.dirs {
             directory.lock.lock().take();
         }
-        let logs = LogManager::open(config(self.root.path(), 2), now()).unwrap();
+        let logs = try_open(config(self.root.path(), 2), now()).unwrap();
         let is_stray = |at: &TopicPartition, id: Option<TopicId>| id.is_some_and(|id| self.ids.get(at) != Some(&id));
         logs.load(|_| settings(self.compact), is_stray, |_| None, now());
         self.logs = logs;

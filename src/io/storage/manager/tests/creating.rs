@@ -41,7 +41,7 @@ fn many_logs_are_created_at_once_and_spread_over_directories() {
     logs.shutdown(BrokerEpoch(1));
     drop((created, more, logs));
 
-    let logs = LogManager::open(config(root.path(), 3), now()).unwrap();
+    let logs = try_open(config(root.path(), 3), now()).unwrap();
     let is_stray = |at: &TopicPartition, id_on_disk| at.topic.as_str() == "new" && id_on_disk != Some(id);
     let loaded = logs.load(|_| LogConfig::default(), is_stray, |_| None, now());
     assert_eq!((loaded.logs, loaded.strays), (102, 0), "every new log should have its topic id on disk");

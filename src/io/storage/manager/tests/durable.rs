@@ -10,7 +10,7 @@ use crate::log::Beginning;
 /// Simulates a SIGKILL and a restart. `ids` lists the partitions in the metadata, with their topic ids.
 fn kill(root: &Path, logs: LogManager, ids: &[(TopicPartition, TopicId)]) -> LogManager {
     drop(logs);
-    let logs = LogManager::open(config(root, 1), now()).unwrap();
+    let logs = try_open(config(root, 1), now()).unwrap();
     let is_stray = |at: &TopicPartition, id| !ids.iter().any(|(known, known_id)| known == at && id == Some(*known_id));
     logs.load(|_| LogConfig::default(), is_stray, |_| None, now());
     logs
@@ -104,7 +104,7 @@ fn a_clean_shutdown_syncs_the_leader_epochs_of_an_idle_partition() {
         let after_power_cut = tempfile::tempdir().unwrap();
         disk.leave(after_power_cut.path(), Names::Journaled, seed).unwrap();
         assert!(host::fs::exists(after_power_cut.path().join("0").join(CLEAN_SHUTDOWN_FILE)));
-        let logs = LogManager::open(config(after_power_cut.path(), 1), now()).unwrap();
+        let logs = try_open(config(after_power_cut.path(), 1), now()).unwrap();
         logs.load(|_| LogConfig::default(), |_, found| found != Some(id), |_| None, now());
         assert_eq!(logs.get(&at).unwrap().latest_epoch(), Some(LeaderEpoch(0)), "seed {seed}");
     }

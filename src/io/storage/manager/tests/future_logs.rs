@@ -43,7 +43,7 @@ impl LogMove {
     fn restart(self, assigned: Option<DirectoryId>) -> (tempfile::TempDir, LogManager, LoadSummary) {
         let Self { root, logs, current, future, .. } = self;
         drop((logs, current, future));
-        let logs = LogManager::open(config(root.path(), 2), now()).unwrap();
+        let logs = try_open(config(root.path(), 2), now()).unwrap();
         let loaded = logs.load(|_| LogConfig::default(), |_, _| false, |_| assigned, now());
         (root, logs, loaded)
     }
@@ -165,7 +165,8 @@ fn a_future_log_without_a_current_one_is_not_promoted_while_a_directory_is_offli
     // Take directory 0 offline by replacing it with a regular file.
     host::fs::rename(root.path().join("0"), root.path().join("elsewhere")).unwrap();
     host::fs::write_atomically(root.path().join("0"), b"").unwrap();
-    let logs = LogManager::open(config(root.path(), 2), now()).unwrap();
+    let logs =
+        try_open(LogManagerConfig { metadata_dir: root.path().join("1"), ..config(root.path(), 2) }, now()).unwrap();
     let loaded = logs.load(|_| LogConfig::default(), |_, _| false, |_| Some(target), now());
     assert_eq!((loaded.logs, loaded.future_logs), (0, 1));
     let made = logs.get_or_create(&partition, id, Some(target), &LogConfig::default());

@@ -9,9 +9,9 @@ use host::task::Worker;
 use host::troubles::Trouble;
 use quorum::{BOOTSTRAP_FILE, METADATA_DIR};
 use storage::manager::is_log_name;
+use storage::manager::start::quoted;
 
-use super::founding::all_dirs;
-use super::metadata_dir::quoted;
+use super::manager_config;
 
 /// How often we look whether the operator has closed a directory.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -20,7 +20,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// operator can do about it. Blocks on the disk.
 pub(super) fn close(config: &NodeConfig) -> anyhow::Result<Vec<(PathBuf, String)>> {
     let mut open = Vec::new();
-    for dir in all_dirs(config)? {
+    for dir in manager_config(config)?.all_dirs() {
         // Ignore the errors here: only the outcome counts, and a failed disk is reported elsewhere.
         if !host::fs::is_shared(&dir) {
             let _ = host::fs::close_to_others(&dir);

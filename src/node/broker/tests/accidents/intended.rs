@@ -32,34 +32,72 @@ fn a_running_cluster_takes_a_new_a_replaced_and_a_removed_disk_without_a_command
 }
 
 #[test]
-fn a_replaced_disk_is_used_although_a_leader_answers_late() {
+fn a_replaced_disk_needs_a_format_if_one_leader_does_not_answer_and_the_other_disk_stays_as_it_is() {
     let mut site = Site::start(3, "", &[]);
+    let logs_in = |site: &Site, dir| site.nodes[0].list(dir).iter().filter(|name| name.starts_with("t-")).count();
+    let before = (logs_in(&site, A), logs_in(&site, B));
     site.stop(&site.nodes[..1]);
     site.nodes[0].machine.wipe_second_disk();
     site.nodes[1..].iter().for_each(|leader| site.nodes[0].machine.cut_to_port(&leader.machine, 9092));
-    site.nodes[0].start();
-    site.lab.world.run_for(13 * SECOND);
-    site.lab.world.heal();
     site.start_all();
+    site.lab.world.heal();
+    site.lab.world.run_for(5 * SECOND);
+    let [(subject, cause)] = &site.troubles(Trouble::MissingDirectory)[..] else { panic!("one directory is missing") };
+    assert!(subject == B && cause.contains(&format!("--ignore-formatted --cluster-id={CLUSTER_ID}")), "{cause}");
+    assert_eq!((logs_in(&site, A), logs_in(&site, B)), (before.0, 0));
+
+    restart_first(&mut site, |site| site.nodes[0].format(CLUSTER_ID, &[]));
     site.await_whole("the replaced disk is filled");
-    assert!(has_logs(&site, B));
+    assert_eq!((logs_in(&site, A), logs_in(&site, B)), before);
 }
 
 #[test]
-fn replicas_wait_until_another_broker_leads_and_the_mount_point_stays_bare() {
+fn the_replicas_of_a_removed_disk_wait_until_another_broker_leads() {
     let mut site = Site::start(3, "", &[]);
     site.nodes.iter().for_each(|node| node.machine.power_off());
-    site.nodes[..2].iter().for_each(|node| node.machine.set_second_disk_mounted(false));
+    site.nodes[..2].iter_mut().for_each(|node| node.settings = format!("log.dirs={A}"));
     site.start_all();
     site.lab.world.run_for(15 * SECOND);
-    let [(_, cause)] = &site.troubles(Trouble::MissingDirectory)[..] else { panic!("one directory is missing") };
-    assert!(cause.contains("/srv/b is not formatted"), "{cause}");
+    let [(id, cause)] = &site.troubles(Trouble::MissingDirectory)[..] else { panic!("one directory is missing") };
+    assert!(cause.contains(&format!("ottla.lost.log.dir.ids={id}")), "{cause}");
 
-    site.nodes[1].machine.set_second_disk_mounted(true);
+    site.nodes[1].machine.kill();
+    site.nodes[1].settings.clear();
     site.start_all();
     site.await_whole("node 1 creates its replicas again");
     assert_eq!((site.troubles(Trouble::MissingDirectory), site.lost().len()), (vec![], 0));
-    assert!(!has_logs(&site, B) && !site.nodes[0].exists("/srv/b/meta.properties"));
+}
+
+#[test]
+fn logs_that_were_copied_to_formatted_disks_are_served() {
+    let mut site = Site::start(3, "", &[]);
+    site.stop_all();
+    for node in &site.nodes {
+        let mut files = node.files();
+        files.retain(|path, _| !path.ends_with("meta.properties"));
+        node.machine.wipe_disk();
+        node.format(CLUSTER_ID, &[]);
+        node.add(&files);
+    }
+    site.start_all();
+    site.await_whole("the copied logs lead");
+    assert_eq!(site.lost().len(), 0);
+}
+
+#[test]
+fn a_format_gives_up_nothing_unless_it_is_for_this_start_and_all_directories_are_formatted() {
+    let mut site = Site::start(1, "", &[]);
+    restart_first(&mut site, |site| {
+        site.configure_all(&format!("log.dirs={A},{B},/new"));
+        site.nodes[0].format(CLUSTER_ID, &[]);
+        site.nodes[0].machine.set_second_disk_mounted(false);
+    });
+    assert_eq!(site.write(), PARTITIONS / 2);
+    restart_first(&mut site, |site| {
+        site.configure_all(&format!("log.dirs={A},/new"));
+        site.nodes[0].format(CLUSTER_ID, &[]);
+    });
+    assert_eq!(site.write(), PARTITIONS / 2);
 }
 
 #[test]
@@ -69,8 +107,8 @@ fn a_format_gives_up_a_directory_once_also_across_a_crash() {
     site.nodes[0].machine.wipe_second_disk();
     site.nodes[0].format(CLUSTER_ID, &[]);
     site.nodes[0].start();
-    let is_used = || site.nodes[0].exists("/srv/b/recovery-point-offset-checkpoint");
-    assert!(site.lab.world.run_until(20 * SECOND, is_used));
+    let list = || site.nodes[0].machine.inspect(|| host::fs::read_to_string("/srv/b/ottla-given-up-dirs")).unwrap();
+    assert!(site.lab.world.run_until(20 * SECOND, || list() != storage::dirs::FORMAT_MARK));
     site.nodes[0].machine.power_off();
     site.start_all();
     site.await_whole("the replicas are created again");
