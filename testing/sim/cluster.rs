@@ -120,6 +120,7 @@ impl Cluster {
 
     fn supervise(&mut self) {
         backup::restore(self);
+        crate::unmounted::mount_due(self);
         if self.refilling.is_some_and(|id| self.has_recovered(id)) {
             self.refilling = None;
         }

@@ -62,6 +62,8 @@ pub struct Node {
     pub spoiled_metadata: Option<SpoiledMetadata>,
     /// What is restored once the node has stopped.
     pub backup: Option<Backup>,
+    /// True if its second disk is to be mounted again.
+    pub awaits_second_disk: bool,
     /// True if a combined node starts without its controller role.
     pub is_broker_only: bool,
     /// The port of its controller at the next start. The administrator knows it too.
@@ -171,6 +173,7 @@ impl Node {
             wounds: BTreeMap::new(),
             spoiled_metadata: None,
             backup: None,
+            awaits_second_disk: false,
             is_broker_only: false,
             controller_port: Arc::new(CONTROLLER_PORT.into()),
             is_controller: shape.controllers.contains(&id),
