@@ -18,7 +18,7 @@ use crate::kit::go::go;
 use crate::kit::{jars, paths};
 
 /// The pages whose commands are for a machine with the Debian package.
-const OPERATOR_PAGES: [&str; 5] = ["production", "operations", "everyday-tasks", "recovery", "controllers"];
+const OPERATOR_PAGES: [&str; 6] = ["production", "operations", "disks", "everyday-tasks", "recovery", "controllers"];
 /// Makes the failures that those pages are about, and runs their blocks by name.
 const SCENARIO: &str = include_str!("manual.sh");
 /// The pages use fixed ports, so they get a network of their own. Their processes end with the script.

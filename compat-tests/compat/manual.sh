@@ -58,7 +58,7 @@ on 4 operations.add-a-broker.1
 healthy
 
 crash 4; rm -r data/4-second; fenced 4
-on 4 operations.a-lost-disk.1
+on 4 disks.a-lost-disk.1
 healthy
 
 before_tasks() {
@@ -103,14 +103,14 @@ after_tasks
 
 crash 2; rm -r data/2; fenced 2
 check
-on 2 operations.a-lost-disk.1
+on 2 disks.a-lost-disk.1
 healthy
 
 # A disk is lost while all nodes are down.
 for each in 1 2 3; do kill -KILL "${pid[each]}"; done
 wait; rm -r data/3
 start_all 1 2
-on 3 operations.a-lost-disk.1
+on 3 disks.a-lost-disk.1
 healthy
 
 on 1 recovery.back-up.1

@@ -53,7 +53,7 @@ impl Failure {
         Ok(())
     }
 
-    /// Brings the node back. Disks are replaced as docs/operations.md says.
+    /// Brings the node back. Disks are replaced as docs/disks.md says.
     pub fn end(self, stage: &mut Stage) -> Result<()> {
         let victim = stage.victim;
         match self {
