@@ -7,7 +7,7 @@ use std::fmt;
 use model::Offset;
 use model::batch::{BatchError, Batches, for_each_record};
 
-pub use tail::{Fit, Tail};
+pub use tail::{Fit, Tail, TailSearch};
 
 /// The largest size of a batch after decompression.
 const MAX_BYTES: usize = i32::MAX as usize;

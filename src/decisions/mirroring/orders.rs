@@ -238,7 +238,9 @@ impl PartitionStatus {
             None if self.end + 1 == end => "1 offset is left to copy".to_owned(),
             None if self.end < end => format!("{} offsets are left to copy", end - self.end),
             None if self.end > end => "producers still write to the source".to_owned(),
-            None if self.progress.source_end.is_none() => "its leader has not heard from the source yet".to_owned(),
+            None if self.progress.source_end.is_none() => {
+                "its last records have not been compared with the source's yet".to_owned()
+            }
             None if self.progress.awaits_comparison => {
                 "not all of its replicas have dropped the records that the source has compacted away".to_owned()
             }

@@ -15,11 +15,12 @@ use std::time::Duration;
 use client::cluster::Cluster;
 use client::{ClientError, Connection};
 use host::clock::{monotonic, now};
-use host::task::sleep;
+use host::task::{sleep, sleep_until};
 use host::troubles::Trouble;
 use metadata::Image;
+use mirroring::fetcher::{Fetched, Found};
 use mirroring::{
-    Change, Comparison, Contents, Mark, Misfit, Notice, State, Tag, protecting_rule, source_awaits_comparison,
+    Change, Comparison, Contents, Fit, Mark, Misfit, Notice, State, Tag, protecting_rule, source_awaits_comparison,
 };
 use model::batch::BatchError;
 use model::{ErrorCode, Offset, PartitionIndex};
@@ -29,6 +30,7 @@ use storage::log::{CleanError, CleanStep, Log, ReadError, RecordRemoval};
 
 use crate::copier::{Led, route};
 use crate::fetcher::Route;
+use crate::fetcher::jobs::find_tail;
 use crate::fetcher::pace::Pace;
 use crate::fetcher::requests::Topics;
 use crate::source::Obstacle;
@@ -60,6 +62,8 @@ enum ComparisonError {
     Rewrite(#[from] CleanError),
     #[error("it lags, or is being repaired or moved")]
     Busy,
+    #[error("its last records cannot be read from remote storage")]
+    TierFailed,
     #[error("a rule has begun to protect it")]
     Protected,
     #[error("that is a copy too, and must be compared with its own source first")]
@@ -159,6 +163,7 @@ async fn compare(mirror: &Mirror, source: &mut Option<Cluster>, replica: &Led<'_
         return Ok(upto);
     }
     let mut source_log = SourceLog::open(mirror, source, replica).await?;
+    source_log.check_tail(mirror, upto).await?;
     let mut next = Offset(0);
     let mut comparison = Comparison::default();
     loop {
@@ -170,7 +175,7 @@ async fn compare(mirror: &Mirror, source: &mut Option<Cluster>, replica: &Led<'_
             }
             source_log.read_from(offset, &mut comparison).await?;
             if !comparison.try_compare(offset) {
-                return Err(ClientError::Connection(format!("it sends no record from offset {offset} on")).into());
+                return Err(unanswered_from(offset));
             }
         }
         if own.end.is_none() || comparison.is_full() {
@@ -276,24 +281,58 @@ impl SourceLog {
     }
 
     async fn read_from(&mut self, offset: Offset, comparison: &mut Comparison) -> Result<(), ComparisonError> {
-        let wanted = [(&self.route, offset, READ_BYTES)];
+        let fetched = self.fetch(offset, READ_BYTES).await?;
+        let contents = host::task::may_block(|| Contents::of(&fetched.records))?;
+        comparison.on_source(contents, fetched.high_watermark);
+        Ok(())
+    }
+
+    async fn fetch(&mut self, offset: Offset, bytes: usize) -> Result<Fetched, ComparisonError> {
+        let wanted = [(&self.route, offset, bytes)];
         let asked_at = monotonic();
         let mut answers = loop {
-            if let Some(answers) = self.topics.read(&mut self.connection, &wanted, &self.pace).await? {
+            let (cost, answers) = self.topics.read(&mut self.connection, &wanted, &self.pace).await?;
+            sleep_until(self.pace.charge(cost, monotonic())).await;
+            if let Some(answers) = answers {
                 break answers;
             }
             if asked_at.elapsed_ms() >= MAX_THROTTLED_MS {
                 return Err(ComparisonError::Withheld(offset));
             }
         };
-        let data = answers.remove(&self.route.partition.key()).ok_or_else(crate::calls::unanswered)?;
-        if data.error_code == ErrorCode::OffsetOutOfRange.code() {
+        let fetched = answers.remove(&self.route.partition.key()).ok_or_else(crate::calls::unanswered)?;
+        if fetched.error == ErrorCode::OffsetOutOfRange.code() {
             return Err(ComparisonError::Deleted(offset));
         }
-        client::error::check(data.error_code, None)?;
-        let bytes = data.records.unwrap_or_default();
-        let contents = host::task::may_block(|| Contents::of(&bytes))?;
-        comparison.on_source(contents, Offset(data.high_watermark));
+        client::error::check(fetched.error, None)?;
+        Ok(fetched)
+    }
+
+    /// Fails if the source has other records than the replica's last ones below `end`. The leader may not have found
+    /// that out yet, and whatever such a source lacks would look as if it had been compacted away.
+    async fn check_tail(&mut self, mirror: &Mirror, end: Offset) -> Result<(), ComparisonError> {
+        let partition = &self.route.partition;
+        let offsets = partition.log().start_offset()..end;
+        let Found::Tail(mut tail) = find_tail(partition, offsets, Some(&mirror.all.remote)).await else {
+            return Err(ComparisonError::TierFailed);
+        };
+        while let Some(offset) = tail.next_offset() {
+            let fetched = match self.fetch(offset, tail.size_bytes()).await {
+                Err(ComparisonError::Deleted(_)) => break,
+                fetched => fetched?,
+            };
+            host::task::may_block(|| tail.compare(&fetched.records))?;
+            if tail.next_offset() == Some(offset) {
+                return Err(unanswered_from(offset));
+            }
+        }
+        if tail.fit() == Fit::Different {
+            return Err(ComparisonError::Obstacle(Obstacle::Lasting(Misfit::OtherRecords)));
+        }
         Ok(())
     }
+}
+
+fn unanswered_from(offset: Offset) -> ComparisonError {
+    ClientError::Connection(format!("it sends no record from offset {offset} on")).into()
 }

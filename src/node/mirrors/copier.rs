@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::cluster::{Address, Cluster};
-use host::clock::{Instant, monotonic};
+use host::clock::uptime;
 use host::task::{JoinSet, restart_on_panic, sleep};
 use host::troubles::{Held, Trouble};
 use metadata::Image;
 use mirroring::{Change, Misfit, State, Tag};
-use model::{LeaderEpoch, TopicName};
+use model::{LeaderEpoch, Timestamp, TopicName};
 use replicas::Partition;
 use sorting::Collect as _;
 use tokio::sync::watch;
@@ -88,7 +88,7 @@ impl Copier {
     async fn round(&mut self, image: &Image) -> bool {
         let (led, notes) = (self.mirror.led(image, State::Mirroring), self.mirror.notes.clone());
         for paused in self.mirror.led(image, State::Paused) {
-            notes.with(paused.partition.key(), |note| note.was_paused = true);
+            notes.with(paused.partition.key(), |note| note.is_unproven = true);
         }
         if led.is_empty() {
             self.fetchers.clear();
@@ -115,7 +115,7 @@ impl Copier {
 
     async fn assign(&mut self, image: &Image, led: &[Led<'_>]) -> Result<()> {
         let names: BTreeSet<TopicName> = led.iter().map(|it| it.partition.id.topic.clone()).collect_set();
-        let (asked_at, source) = (monotonic(), self.mirror.source(&mut self.source).await?);
+        let (asked_at, source) = (uptime(), self.mirror.source(&mut self.source).await?);
         let listing = self.mirror.list(source, Some(names.into_iter().collect())).await?;
         let (seen_epochs, producer_id) = self.shared.take_highest();
         let (mut routes, mut epochs, mut unfit) = (BTreeMap::<i32, Vec<Route>>::new(), Vec::new(), Vec::new());
@@ -179,7 +179,7 @@ impl Copier {
         Ok(())
     }
 
-    fn hand_over(&mut self, listing: &Listing, routes: BTreeMap<i32, Vec<Route>>, asked_at: Instant) {
+    fn hand_over(&mut self, listing: &Listing, routes: BTreeMap<i32, Vec<Route>>, asked_at: Timestamp) {
         self.fetchers
             .retain(|id, running| routes.contains_key(id) && listing.brokers.get(id) == Some(&running.address));
         for (id, routes) in routes {

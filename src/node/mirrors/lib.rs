@@ -56,6 +56,7 @@ use host::task::{BoxFuture, JoinSet, Worker, restart_on_panic};
 use kafka_protocol::messages::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};
 use mirroring::{CLIENT_ID, Change, Changed, Definition, Message, Refusal};
 use model::{ErrorCode, NodeId};
+use replicas::remote::RemoteLogManager;
 use replicas::{MetadataCache, Partitions, Published, ReplicaManager};
 
 use notes::Notes;
@@ -95,6 +96,7 @@ pub trait Link: Send + Sync {
 pub struct Mirrors {
     metadata: Arc<MetadataCache>,
     partitions: Arc<Partitions>,
+    remote: Arc<RemoteLogManager>,
     /// For connections to the brokers of this cluster.
     channel: ChannelBuilder,
     peers: Pool,
@@ -120,7 +122,15 @@ impl Mirrors {
     pub fn new(replicas: &ReplicaManager, channel: ChannelBuilder, link: Box<dyn Link>) -> Arc<Self> {
         let (metadata, partitions) = (replicas.metadata.clone(), replicas.partitions.clone());
         let peers = Pool::new(CLIENT_ID.to_owned(), channel.clone());
-        Arc::new(Self { metadata, partitions, channel, peers, link, notes: Notes::default() })
+        Arc::new(Self {
+            metadata,
+            partitions,
+            remote: replicas.remote.clone(),
+            channel,
+            peers,
+            link,
+            notes: Notes::default(),
+        })
     }
 
     /// Runs the mirrors that the metadata has, until the worker is cancelled.

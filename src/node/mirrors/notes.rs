@@ -41,8 +41,8 @@ pub struct OfPartition {
     /// True if this leader has seen that the source has lost records of the copy, or has other ones. A later failure of
     /// another kind does not change that.
     pub has_diverged: bool,
-    /// True from a pause until the source has been heard again. The source may have been restored in between.
-    pub was_paused: bool,
+    /// True from a pause or a new connection until the copy is known to fit the source, which may have been restored.
+    pub is_unproven: bool,
     /// True once this leader has caught up with the source. Until then, the lag is measured only from the start of this
     /// leadership.
     pub was_complete: bool,
@@ -71,7 +71,7 @@ impl OfMirror {
             progress: Progress::default(),
             stop_record: None,
             has_diverged: false,
-            was_paused: false,
+            is_unproven: false,
             was_complete: false,
             complete_at: Arc::new(Mutex::new(monotonic())),
             goal: None,
@@ -85,6 +85,15 @@ impl OfMirror {
             note.freeze();
             if !note.progress.has_failed {
                 note.progress.problem = Some(problem.to_owned());
+            }
+        });
+    }
+
+    /// Notes that a temporary problem is over.
+    pub fn unhinder(&self, key: TopicIdPartition) {
+        self.with(key, |note| {
+            if !note.progress.has_failed {
+                note.progress.problem = None;
             }
         });
     }
@@ -105,11 +114,11 @@ impl OfMirror {
 }
 
 impl OfPartition {
-    /// Returns the progress to report for a topic in this state. Just after a pause, the source's end offset counts as
-    /// unknown, so that a promotion waits until the fetcher has compared the copy's last records with the source's.
+    /// Returns the progress to report for a topic in this state. The source's end offset counts as unknown until
+    /// the fetcher has compared the copy's last records with the source's. That makes a promotion wait, in any release.
     pub fn progress_in(&self, state: State) -> Progress {
         let mut progress = self.progress.clone();
-        if self.was_paused && state == State::Mirroring && progress.problem.is_none() {
+        if self.is_unproven && state == State::Mirroring && progress.problem.is_none() {
             progress.source_end = None;
         }
         progress
@@ -139,10 +148,15 @@ impl OfPartition {
         self.complete_at = Arc::new(Mutex::new(at));
     }
 
+    pub fn on_unproven(&mut self) {
+        self.freeze();
+        self.is_unproven = true;
+    }
+
     pub fn on_copied(&mut self, end: Offset, source_end: Offset, heard_at: &Arc<Mutex<Instant>>) {
         self.progress = Progress { source_end: Some(source_end.0), problem: None, has_failed: false, ..self.progress };
         self.has_diverged = false;
-        self.was_paused = false;
+        self.is_unproven = false;
         if end >= source_end {
             (self.complete_at, self.goal, self.was_complete) = (heard_at.clone(), None, true);
             return;

@@ -10,6 +10,7 @@ use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::protocol::Request;
+pub use mirroring::fetcher::Obstacle;
 use mirroring::{CLIENT_ID, Misfit, Tag};
 use model::{ErrorCode, TopicName};
 use sorting::{Collect as _, Order as _};
@@ -25,28 +26,6 @@ pub struct Listing {
     pub cluster_id: String,
     pub brokers: BTreeMap<i32, Address>,
     pub topics: BTreeMap<TopicName, MetadataResponseTopic>,
-}
-
-/// Why a partition is not being copied.
-#[derive(Clone, Debug)]
-pub enum Obstacle {
-    /// A temporary problem.
-    Passing(String),
-    /// The copy no longer fits the source.
-    Lasting(Misfit),
-}
-
-impl Obstacle {
-    pub fn of_code(code: i16) -> Self {
-        Self::Passing(format!("the source answers {}", client::error::name(code)))
-    }
-
-    pub fn text(&self) -> String {
-        match self {
-            Self::Passing(text) => text.clone(),
-            Self::Lasting(misfit) => misfit.to_string(),
-        }
-    }
 }
 
 impl Listing {

@@ -15,6 +15,7 @@ use storage::log::{AbortedTxn, Boundary, ReadError, ReadSize, StorageError};
 
 pub use self::batches::Batches;
 pub(crate) use self::hiding::Hidden;
+pub use self::remote::copy_of;
 use self::remote::{RemoteFetch, RemoteReads};
 use crate::partition::Partition;
 use crate::partitions::Partitions;

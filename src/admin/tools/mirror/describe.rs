@@ -158,7 +158,8 @@ impl Goals {
 
 fn progress(topic: &MirroredTopic) -> String {
     match (topic.lag, topic.percent_copied) {
-        (None | Some(0), _) => "the source has not answered yet".to_owned(),
+        (None, _) => "its last records have not been compared with the source's yet".to_owned(),
+        (Some(0), _) => "the source has not answered yet".to_owned(),
         (Some(1), None) => "1 offset is left to copy".to_owned(),
         (Some(1), Some(percent)) => format!("{}, 1 offset is left to copy", bar(percent)),
         (Some(lag), None) => format!("{lag} offsets are left to copy"),

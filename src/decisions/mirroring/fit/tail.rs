@@ -9,7 +9,6 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use bytes::Bytes;
 use model::batch::{Batch, BatchError, Batches, crc32c, for_each_record};
 use model::{Offset, ProducerId, Timestamp};
 
@@ -61,42 +60,65 @@ pub struct Tail {
     has_difference: bool,
 }
 
-impl Tail {
-    /// Reads the tail of a log that has these offsets. `batch_at` returns the batch that ends at an offset, no bytes if
-    /// compaction has removed that batch, or `None` if the log cannot be read there.
-    pub fn read(offsets: Range<Offset>, mut batch_at: impl FnMut(Offset) -> Option<Bytes>) -> Self {
-        let mut tail = Self {
+/// Finds the [`Tail`] of a log, by reading it backwards.
+#[derive(Debug)]
+pub struct TailSearch {
+    tail: Tail,
+    /// The offsets that have not been searched yet.
+    left: Range<Offset>,
+    reads: usize,
+}
+
+impl TailSearch {
+    /// Begins a search among these offsets.
+    pub fn new(offsets: Range<Offset>) -> Self {
+        let tail = Tail {
             records: BTreeMap::new(),
             left: offsets.end..offsets.end,
             size_bytes: 0,
             has_equal_data: false,
             has_difference: false,
         };
-        let mut offset = offsets.end.plus(-1);
-        for _ in 0..MAX_READS {
-            if offset < offsets.start {
-                break;
-            }
-            let Some(bytes) = batch_at(offset) else { break };
-            if bytes.is_empty() {
-                offset = offset.plus(-1);
-                continue;
-            }
-            let Ok(batch) = Batch::first(&bytes) else { break };
-            let Ok(records) = fingerprints(&batch) else { break };
-            tail.size_bytes += batch.len();
-            if let Some((last, _)) = records.last() {
-                tail.left.start = offsets.start.max(*last);
-                tail.records.extend(records.iter().rev().take(MAX_RECORDS_PER_BATCH).copied());
-                if !batch.is_control() {
-                    break;
-                }
-            }
-            offset = batch.base_offset().plus(-1);
-        }
-        tail
+        Self { tail, left: offsets, reads: 0 }
     }
 
+    /// Returns the last offset of the batch that must be read next, or `None` if the search is done.
+    pub fn next_offset(&self) -> Option<Offset> {
+        if self.left.is_empty() || self.reads >= MAX_READS { None } else { Some(self.left.end.plus(-1)) }
+    }
+
+    /// Takes the batch that ends at [`TailSearch::next_offset`], or no bytes if compaction has removed that batch. A
+    /// damaged batch ends the search.
+    pub fn add(&mut self, bytes: &[u8]) {
+        self.reads += 1;
+        if bytes.is_empty() {
+            self.left.end = self.left.end.plus(-1);
+            return;
+        }
+        match self.remember(bytes) {
+            Ok(Some(base_offset)) => self.left.end = base_offset,
+            Ok(None) | Err(_) => self.left.end = self.left.start,
+        }
+    }
+
+    /// Adds a batch to the tail. Returns its base offset if the search must go on below it.
+    fn remember(&mut self, bytes: &[u8]) -> Result<Option<Offset>, BatchError> {
+        let batch = Batch::first(bytes)?;
+        let records = fingerprints(&batch)?;
+        self.tail.size_bytes += batch.len();
+        let Some((last, _)) = records.last() else { return Ok(Some(batch.base_offset())) };
+        self.tail.left.start = self.left.start.max(*last);
+        self.tail.records.extend(records.iter().rev().take(MAX_RECORDS_PER_BATCH).copied());
+        Ok(batch.is_control().then(|| batch.base_offset()))
+    }
+
+    /// Returns what has been found. Call it early if the log cannot be read further.
+    pub fn finish(self) -> Tail {
+        self.tail
+    }
+}
+
+impl Tail {
     /// Returns the offset at which the source must be read next, or `None` if the comparison is done.
     pub fn next_offset(&self) -> Option<Offset> {
         if self.has_difference || self.left.is_empty() { None } else { Some(self.left.start) }
@@ -105,11 +127,6 @@ impl Tail {
     /// Returns the size of the tail's batches. A source with the same records needs no more bytes to send them.
     pub fn size_bytes(&self) -> usize {
         self.size_bytes
-    }
-
-    /// Leaves out the offsets below the source's log start offset.
-    pub fn start_at(&mut self, source_start: Offset) {
-        self.left.start = self.left.start.max(source_start);
     }
 
     /// Compares the whole batches that the source has sent for [`Tail::next_offset`]. They are compared record by
@@ -167,6 +184,7 @@ fn fingerprints(batch: &Batch<'_>) -> Result<Vec<(Offset, Fingerprint)>, BatchEr
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
     use model::batch::{BatchBuilder, BatchSettings, ControlRecordType, empty_batch_header};
 
     use super::*;
@@ -213,11 +231,17 @@ mod tests {
         Batch::first(batch).unwrap().last_offset()
     }
 
+    fn tail_from(start: Offset, batches: &[Bytes]) -> Tail {
+        let mut search = TailSearch::new(start..last_offset(batches.last().unwrap()).plus(1));
+        while let Some(offset) = search.next_offset() {
+            let batch = batches.iter().find(|batch| last_offset(batch) == offset);
+            search.add(&batch.cloned().unwrap_or_default());
+        }
+        search.finish()
+    }
+
     fn tail_of(words: &str) -> Tail {
-        let batches = log(words);
-        let end = last_offset(batches.last().unwrap()).plus(1);
-        let batch_at = |offset| batches.iter().find(|batch| last_offset(batch) == offset).cloned();
-        Tail::read(Offset(0)..end, |offset| Some(batch_at(offset).unwrap_or_default()))
+        tail_from(Offset(0), &log(words))
     }
 
     /// Compares with a source that sends one batch at a time.
@@ -266,8 +290,7 @@ mod tests {
 
     #[test]
     fn records_that_have_expired_at_the_source_are_not_asked_for() {
-        let mut tail = tail_of("a b +");
-        tail.start_at(Offset(3));
+        let tail = tail_from(Offset(3), &log("a b +"));
         assert_eq!((tail.next_offset(), tail.fit()), (None, Fit::Unknown));
     }
 

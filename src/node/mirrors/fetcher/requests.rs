@@ -5,16 +5,15 @@ use std::collections::BTreeMap;
 
 use client::protocol::topic_name;
 use client::{ClientError, Connection, leaders};
-use host::clock::monotonic;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{FetchRequest, FetchResponse, ListOffsetsRequest};
 use kafka_protocol::protocol::Request;
+use mirroring::fetcher::{Fetched, Key, Position};
 use model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
-use replication::follower::{FetchRequestData, LogView, TopicIdPartition};
+use replication::follower::{FetchRequestData, LogView};
 use sorting::Collect as _;
-use storage::log::Log;
 
 use super::Route;
 use super::pace::{Cost, Pace};
@@ -43,43 +42,28 @@ fn mirrors_fetch(pace: &Pace) -> FetchRequest {
         .with_unknown_tagged_field(mirroring::TAG, Default::default())
 }
 
-/// The position from which a copy continues.
-#[derive(Clone, Copy)]
-pub struct Position {
-    /// The end of the log.
-    pub log_end: Offset,
-    /// The offset to fetch.
-    pub from: Offset,
-    pub last_epoch: Option<LeaderEpoch>,
-}
+/// Presents a position to the fetch session as a log that is never truncated.
+pub struct Untruncated(pub Position);
 
-impl Position {
-    pub fn of(log: &Log) -> Self {
-        let end = log.end_offset();
-        Self { log_end: end, from: end, last_epoch: log.epoch_at(end.plus(-1)) }
-    }
-}
-
-/// Presents the position to the fetch session as a log that is never truncated.
-impl LogView for Position {
+impl LogView for Untruncated {
     fn start(&self) -> Offset {
         Offset::NONE
     }
 
     fn end(&self) -> Offset {
-        self.from
+        self.0.from
     }
 
     fn high_watermark(&self) -> Offset {
-        self.from
+        self.0.from
     }
 
     fn latest_epoch(&self) -> Option<LeaderEpoch> {
-        self.last_epoch
+        self.0.last_epoch
     }
 
     fn end_of_epoch(&self, epoch: LeaderEpoch) -> (LeaderEpoch, Offset) {
-        (epoch, self.from)
+        (epoch, self.0.from)
     }
 }
 
@@ -141,14 +125,14 @@ impl Topics {
 
     /// Reads from each partition at the given offset, up to the given number of bytes. The fetch uses no session.
     ///
-    /// Returns `None` if the source has withheld the records because of a quota. In either case, the call returns only
-    /// when the next fetch may be sent.
+    /// Returns what the caller must charge to `pace`, and the answers. There are none if the source has withheld the
+    /// records because of a quota.
     pub async fn read(
         &self,
         connection: &mut Connection,
         wanted: &[(&Route, Offset, usize)],
         pace: &Pace,
-    ) -> Result<Option<BTreeMap<TopicIdPartition, PartitionData>>> {
+    ) -> Result<(Cost, Option<BTreeMap<Key, Fetched>>)> {
         let mut topics = Vec::new();
         for same in wanted.chunk_by(|a, b| a.0.partition.topic_id == b.0.partition.topic_id) {
             let partitions = same.iter().map(|(route, from, bytes)| {
@@ -167,36 +151,47 @@ impl Topics {
         let response = response.map_err(|error| ClientError::Connection(error.to_string()))?;
         client::error::check(response.error_code, None)?;
         let cost = Cost::of(&response);
-        pace.wait_after(cost, monotonic()).await;
         let partitions = self.partitions(response);
         if partitions.is_empty() && cost.throttle_ms > 0 {
-            return Ok(None);
+            return Ok((cost, None));
         }
-        Ok(Some(partitions.collect_map()))
+        Ok((cost, Some(partitions.collect_map())))
     }
 
-    pub fn partitions(&self, response: FetchResponse) -> Vec<(TopicIdPartition, PartitionData)> {
+    pub fn partitions(&self, response: FetchResponse) -> Vec<(Key, Fetched)> {
         let mut found = Vec::new();
         for topic in response.responses {
             let id = match topic.topic.as_str() {
                 "" => self.by_source_id.get(&TopicId::from(topic.topic_id)),
                 name => self.by_name.get(&TopicName::from(name)),
             };
-            found.extend(
-                topic.partitions.into_iter().filter_map(|it| Some(((*id?, PartitionIndex(it.partition_index)), it))),
-            );
+            let Some(id) = id else { continue };
+            for data in topic.partitions {
+                found.push(((*id, PartitionIndex(data.partition_index)), fetched(data)));
+            }
         }
         found
+    }
+}
+
+fn fetched(data: PartitionData) -> Fetched {
+    let (epoch, end) = (LeaderEpoch(data.diverging_epoch.epoch), Offset(data.diverging_epoch.end_offset));
+    Fetched {
+        error: data.error_code,
+        diverging: if epoch.0 >= 0 { Some((epoch, end)) } else { None },
+        start: Offset(data.log_start_offset),
+        high_watermark: Offset(data.high_watermark),
+        records: data.records.unwrap_or_default(),
     }
 }
 
 /// Returns the source's log start offsets, or error codes.
 pub async fn starts(
     connection: &mut Connection,
-    of: &[(Route, Position)],
+    of: &[&Route],
 ) -> Result<BTreeMap<TopicPartition, Result<Offset, i16>>> {
     let mut topics = BTreeMap::<&TopicName, Vec<_>>::new();
-    for (Route { partition, source_epoch, .. }, _) in of {
+    for Route { partition, source_epoch, .. } in of {
         let asked = ListOffsetsPartition::default().with_partition_index(partition.id.partition.0);
         topics
             .entry(&partition.id.topic)
