@@ -6,6 +6,7 @@ use std::fmt;
 
 use model::Offset;
 use model::batch::{BatchError, Batches, for_each_record};
+use sorting::Order as _;
 
 pub use tail::{Fit, Tail, TailSearch};
 
@@ -84,6 +85,9 @@ impl Contents {
                 Ok(())
             })?;
         }
+        // Kafka does not check the offsets within an uncompressed batch, so they may repeat or be out of order.
+        contents.values.order();
+        contents.values.dedup();
         Ok(contents)
     }
 }

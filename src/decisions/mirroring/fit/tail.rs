@@ -6,18 +6,18 @@
 //!
 //! A restored log differs from the copy at every offset after the snapshot, so it is enough to look at the copy's end.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
 use model::batch::{Batch, BatchError, Batches, crc32c, for_each_record};
 use model::{Offset, ProducerId, Timestamp};
+use sorting::Order as _;
 
 use super::MAX_BYTES;
 
 /// The search for the last batch with data records gives up after this many reads.
 const MAX_READS: usize = 500;
-/// Only this many records of a batch are remembered, so that the tails of all partitions fit in memory together.
-const MAX_RECORDS_PER_BATCH: usize = 100;
+/// Only this many offsets of a batch are remembered, so that the tails of all partitions fit in memory together.
+const MAX_OFFSETS_PER_BATCH: usize = 100;
 
 /// The result of comparing a [`Tail`] with the source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub enum Fit {
 }
 
 /// What is compared of a record. Keys and values are represented by their checksums.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Fingerprint {
     Data {
         timestamp: Timestamp,
@@ -46,13 +46,18 @@ enum Fingerprint {
     },
 }
 
+/// Records in ascending order. Several may share an offset: Kafka does not check the offsets within an uncompressed
+/// batch, and some producers leave them all at zero.
+type Records = [(Offset, Fingerprint)];
+
 /// The *tail* of a copy: its last batch with data records, and the transaction markers after that batch.
 ///
 /// A different marker proves that the logs differ. An equal marker proves nothing, because one producer may commit two
 /// different transactions at the same offset.
 #[derive(Debug)]
 pub struct Tail {
-    records: BTreeMap<Offset, Fingerprint>,
+    /// See [`Records`].
+    records: Vec<(Offset, Fingerprint)>,
     /// The offsets that have not been compared yet.
     left: Range<Offset>,
     size_bytes: usize,
@@ -73,7 +78,7 @@ impl TailSearch {
     /// Begins a search among these offsets.
     pub fn new(offsets: Range<Offset>) -> Self {
         let tail = Tail {
-            records: BTreeMap::new(),
+            records: Vec::new(),
             left: offsets.end..offsets.end,
             size_bytes: 0,
             has_equal_data: false,
@@ -108,12 +113,15 @@ impl TailSearch {
         self.tail.size_bytes += batch.len();
         let Some((last, _)) = records.last() else { return Ok(Some(batch.base_offset())) };
         self.tail.left.start = self.left.start.max(*last);
-        self.tail.records.extend(records.iter().rev().take(MAX_RECORDS_PER_BATCH).copied());
+        for at_offset in by_offset(&records).rev().take(MAX_OFFSETS_PER_BATCH) {
+            self.tail.records.extend(at_offset);
+        }
         Ok(batch.is_control().then(|| batch.base_offset()))
     }
 
     /// Returns what has been found. Call it early if the log cannot be read further.
-    pub fn finish(self) -> Tail {
+    pub fn finish(mut self) -> Tail {
+        self.tail.records.order();
         self.tail
     }
 }
@@ -141,11 +149,16 @@ impl Tail {
                 Err(BatchError::Truncated) => break,
                 batch => batch?,
             };
-            for (offset, theirs) in fingerprints(&batch)? {
-                match self.records.get(&offset) {
-                    Some(own) if *own != theirs => self.has_difference = true,
-                    Some(Fingerprint::Data { .. }) => self.has_equal_data = true,
-                    Some(Fingerprint::Marker { .. }) | None => {}
+            for theirs in by_offset(&fingerprints(&batch)?) {
+                let offset = theirs[0].0;
+                let from = self.records.partition_point(|(at, _)| *at < offset);
+                let upto = self.records.partition_point(|(at, _)| *at <= offset);
+                let own = &self.records[from..upto];
+                // If records share the offset, compaction may have removed some of them from either log.
+                if !includes(own, theirs) && !includes(theirs, own) {
+                    self.has_difference = true;
+                } else if !own.is_empty() && !batch.is_control() {
+                    self.has_equal_data = true;
                 }
             }
             self.left.start = self.left.start.max(batch.next_offset());
@@ -165,6 +178,15 @@ impl Tail {
     }
 }
 
+fn by_offset(records: &Records) -> impl DoubleEndedIterator<Item = &Records> {
+    records.chunk_by(|a, b| a.0 == b.0)
+}
+
+fn includes(all: &Records, some: &Records) -> bool {
+    some.iter().all(|record| all.binary_search(record).is_ok())
+}
+
+/// Returns the [`Records`] of a batch.
 fn fingerprints(batch: &Batch<'_>) -> Result<Vec<(Offset, Fingerprint)>, BatchError> {
     batch.check_crc()?;
     let mut all = Vec::new();
@@ -176,9 +198,12 @@ fn fingerprints(batch: &Batch<'_>) -> Result<Vec<(Offset, Fingerprint)>, BatchEr
             let timestamp = batch.timestamp_of(record.timestamp_delta);
             Fingerprint::Data { timestamp, key, value: record.value.map(crc32c) }
         };
-        all.push((batch.base_offset().plus(i64::from(record.offset_delta)), fingerprint));
+        // A wrong delta must not make a record collide with those of another batch.
+        let delta = record.offset_delta.min(batch.last_offset_delta()).max(0);
+        all.push((batch.base_offset().plus(i64::from(delta)), fingerprint));
         Ok(())
     })?;
+    all.order();
     Ok(all)
 }
 
@@ -278,6 +303,36 @@ mod tests {
             ("a . _ +", "x b c +", Fit::Different),
         ] {
             assert_eq!(fit(copy, source), expected, "{copy} and {source}");
+        }
+    }
+
+    /// Builds a batch of two offsets, whose records all have this offset delta.
+    fn with_one_offset(letters: &str, delta: i32) -> Bytes {
+        let mut batch = BatchBuilder::new(BatchSettings { last_offset_delta: Some(1), ..BatchSettings::default() });
+        let copy = |record: model::batch::Record<'_>| -> Result<(), BatchError> {
+            batch.append_record(&record, delta, Timestamp(1));
+            Ok(())
+        };
+        for_each_record(&Batch::first(&log(letters)[0]).unwrap(), MAX_BYTES, copy).unwrap();
+        batch.build().unwrap()
+    }
+
+    #[test]
+    fn records_that_share_an_offset_are_compared_as_a_set() {
+        let many = format!("b{}", "a".repeat(MAX_OFFSETS_PER_BATCH));
+        for (copy, source, expected) in [
+            ("ab", "ab", Fit::Same),
+            ("ab", "b", Fit::Same),
+            ("a", "ab", Fit::Same),
+            ("ab", "ax", Fit::Different),
+            (&many, "b", Fit::Same),
+        ] {
+            for delta in [0, 2] {
+                let mut tail = tail_from(Offset(0), &[with_one_offset(copy, delta)]);
+                let next_batch = log("ab c").remove(1);
+                tail.compare(&[with_one_offset(source, delta), next_batch].concat()).unwrap();
+                assert_eq!(tail.fit(), expected, "{copy} and {source} at {delta}");
+            }
         }
     }
 
