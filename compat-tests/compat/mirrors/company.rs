@@ -64,7 +64,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     let new = new.restart()?;
     change_schemas_on_both_sides(&old, &new, &mut written)?;
     open_dead_letter_queue(&new, &mut written)?;
-    move_ledger_to_tier(&old, &new)?;
+    move_ledger_to_tier(&old, &new, &mut written)?;
     delete_rate_unseen(&old, &new)?;
     move_billing(&old, &new, &mut written)?;
     drop(old);
@@ -167,7 +167,9 @@ fn open_dead_letter_queue(new: &Site, written: &mut Written) -> Result<()> {
 }
 
 /// The ledger gets a longer retention at the source, and a tier to hold it. The copy must get both.
-fn move_ledger_to_tier(old: &Site, new: &Site) -> Result<()> {
+fn move_ledger_to_tier(old: &Site, new: &Site, written: &mut Written) -> Result<()> {
+    // A running copy keeps the segment with its last record, so only an earlier one can leave the disk.
+    written.text(old, "ledger", "interim balance")?;
     old.run("config set --topic ledger remote.storage.enable=true local.retention.ms=1 retention.ms=365d")?;
     new.wait_for_tier("ledger")
 }

@@ -18,6 +18,9 @@ const AGE_SAMPLES: usize = 8;
 /// segment, so a client that trims after every record would otherwise pile up thousands.
 const MANY_TRIMMED_SEGMENTS: usize = 16;
 
+/// The search for a log's last batch with data records gives up after this many others.
+const MAX_TRAILING_BATCHES: usize = 500;
+
 impl Log {
     /// Deletes the oldest segments according to `cleanup.policy`, `retention.bytes` and `retention.ms`
     /// (`deleteRetentionSizeBreachedSegments`, `deleteRetentionMsBreachedSegments`). Stops at the high watermark. Rolls
@@ -176,11 +179,34 @@ impl Log {
         let Some(expired) = self.expired_below(tier.local_retention_bytes, tier.local_retention_ms, now)? else {
             return Ok(());
         };
-        let end = expired.min(self.uploaded_end());
+        self.roll_if_all_expired(&mut writer, expired, now)?;
+        drop(writer);
+        let mut end = expired.min(self.uploaded_end());
+        // A mirror compares the last records with its source's before it goes on, and must not need the store for that.
+        if self.config.load().is_mirrored {
+            end = end.min(self.last_data_offset());
+        }
         if self.view.segments().get(1).is_some_and(|second| second.base <= end) {
             *self.local_expiry.lock() = Some(end);
         }
-        self.roll_if_all_expired(&mut writer, expired, now)
+        Ok(())
+    }
+
+    /// Returns the last offset of the last committed batch that has records and is no marker. If that batch cannot be
+    /// found, returns the offset at which the search has ended.
+    fn last_data_offset(&self) -> Offset {
+        let end = self.high_watermark();
+        let mut offset = end.plus(-1);
+        for _ in 0..MAX_TRAILING_BATCHES {
+            let Ok(slice) = self.read(offset, 0, end, true) else { break };
+            let Ok(batches) = slice.boundaries(offset.plus(1)) else { break };
+            offset = match batches.first().filter(|batch| batch.offsets.contains(&offset)) {
+                Some(batch) if !batch.is_control && !batch.is_empty => break,
+                Some(batch) => batch.offsets.start().plus(-1),
+                None => offset.plus(-1),
+            };
+        }
+        offset
     }
 
     /// Takes the result of the last retention check: the offset below which local segments have expired. Each result is

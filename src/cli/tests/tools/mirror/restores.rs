@@ -143,19 +143,50 @@ async fn a_copy_goes_on_although_the_source_has_compacted_its_last_record_away()
     assert!(here.ok(VALUES).ends_with("new "));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_copy_goes_on_whether_or_not_the_tier_with_its_last_record_answers() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = dir.path().join("store").display().to_string();
-    let source = Shell::start(&[
+fn tier_settings(url: &str) -> [(&str, &str); 6] {
+    [
         ("remote.log.storage.system.enable", "true"),
-        ("ottla.remote.storage.url", &format!("file://{store}")),
+        ("ottla.remote.storage.url", url),
         ("remote.log.manager.task.interval.ms", "50"),
         ("rlmm.config.remote.log.metadata.topic.num.partitions", "1"),
         ("log.initial.task.delay.ms", "0"),
         ("log.retention.check.interval.ms", "50"),
-    ])
-    .await;
+    ]
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_whose_last_record_is_only_in_its_tier_fails_and_recovers_like_any_other() {
+    let source = start_source().await;
+    source.ok("ottla topic create t -p 1 && echo a | ottla produce t");
+    let source = while_down(source, "cp -a data snapshot").await;
+    source.ok("echo undone | ottla produce t");
+    let dir = tempfile::tempdir().unwrap();
+    let url = format!("file://{}", dir.path().join("store").display());
+    let here = Shell::start(&tier_settings(&url)).await;
+    here.ok(&format!("ottla mirror create m --from {} --refresh 100ms", source.address()));
+    here.ok("ottla mirror describe m --wait && ottla mirror pause m");
+    here.ok("ottla config set --topic t remote.storage.enable=true local.retention.ms=1");
+    let remote = r#"ottla topic describe t --json | grep -o '"remote":{[^}]*}' | grep '"size_bytes":[1-9]'"#;
+    here.until(remote, |shown| shown.contains(r#""copy_lag_bytes":0"#) && shown.contains(r#""local_start_offset":0"#));
+    // Local retention keeps this segment. A disk that runs low does not, and neither did earlier releases.
+    let here = here.restart_after("rm data/t-0/00000000000000000000.*", &tier_settings(&url)).await;
+
+    let source = while_down(source, "mv data original && mv snapshot data").await;
+    source.ok("seq 3 | ottla produce t");
+    here.fails("ottla mirror resume m && ottla mirror promote m", "the source has other records than the copy");
+
+    here.ok("ottla mirror pause m");
+    let source = while_down(source, "rm -r data && mv original data").await;
+    source.ok("echo b | ottla produce t");
+    here.ok("ottla mirror resume m");
+    here.until(VALUES, |copy| copy == "a undone b ");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_goes_on_whether_or_not_the_tier_with_its_last_record_answers() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = dir.path().join("store").display().to_string();
+    let source = Shell::start(&tier_settings(&format!("file://{store}"))).await;
     source.ok("ottla topic create t -p 1 --config remote.storage.enable=true --config local.retention.bytes=1 \
                --config segment.ms=1 && echo 0 | ottla produce t");
     let here = mirror_of(&source).await;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use model::batch::BatchSettings;
-use model::{LeaderEpoch, Offset, TopicPartition};
+use model::batch::{BatchSettings, EndTransactionMarker, LEADER_EPOCH_AT};
+use model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicPartition};
 
 use super::kit::*;
 use crate::checkpoints::{DirCheckpoints, LOG_START};
@@ -75,6 +75,26 @@ fn local_retention_deletes_only_what_the_caller_has_confirmed() {
     assert_eq!([log.take_local_expiry(), log.take_local_expiry()], [Some(Offset(6)), None]);
     assert_eq!((log.delete_locally_expired(Offset(5), NOW).unwrap(), offsets(&log)), (1, [0, 3, 9]));
     assert_eq!((log.delete_locally_expired(Offset(9), NOW).unwrap(), offsets(&log)), (1, [0, 6, 9]));
+}
+
+#[test]
+fn a_running_copy_keeps_its_last_committed_records_unless_the_disk_is_short_of_space() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = filled(&dir);
+    log.set_config(LogConfig { is_mirrored: true, ..tiered() });
+    let marker = EndTransactionMarker { commit: true, coordinator_epoch: 0, timestamp: NOW };
+    let mut marker = marker.batch(ProducerId(8), ProducerEpoch(0)).unwrap().to_vec();
+    marker[..8].copy_from_slice(&9_i64.to_be_bytes());
+    marker[LEADER_EPOCH_AT..][..4].copy_from_slice(&2_i32.to_be_bytes());
+    log.append_as_follower(&marker, LeaderEpoch(2), NOW).unwrap();
+    log.roll(NOW).unwrap();
+    log.set_high_watermark(Offset(10));
+    log.append_as_leader(&plain(&["uncommitted"], NOW), LeaderEpoch(2), NOW).unwrap();
+    log.set_highest_remote_offset(LeaderEpoch(2), Offset(9));
+    assert_eq!((retain_locally(&log), offsets(&log)), (2, [0, 6, 11]));
+    log.enforce_retention(NOW).unwrap();
+    assert_eq!(log.take_local_expiry(), None);
+    assert_eq!((log.delete_uploaded(Offset(9), NOW).unwrap(), offsets(&log)), (1, [0, 9, 11]));
 }
 
 #[test]
