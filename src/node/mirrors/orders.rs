@@ -6,25 +6,25 @@ use client::ClientError;
 use host::task::BoxFuture;
 use mirroring::{Answer, Change, Definition, Fields, Message, Order, Plan, Refusal, Settings, State, Subject};
 use model::ErrorCode;
-use model::acl::AclOperation;
 
 use crate::{Mirror, Mirrors, Result, acls, refused, secrets};
 
 impl Mirrors {
-    /// Carries out the order in the tagged fields of a request, and returns the answer. `may` says whether the sender
-    /// has a given right on the cluster, and `may_see` whether it may describe a topic or a group.
+    /// Carries out the order in the tagged fields of a request, and returns the answer. The caller has checked the
+    /// sender's rights on the cluster. Unless `sees_all`, a description has only the topics and groups that `may_see`.
     pub fn answer<'a>(
         self: &'a Arc<Self>,
         fields: &'a Fields,
-        may: &'a (dyn Fn(AclOperation) -> bool + Sync),
+        sees_all: bool,
         may_see: &'a (dyn Fn(&Subject) -> bool + Sync),
     ) -> BoxFuture<'a, Fields> {
         Box::pin(async move {
-            let mut result = async { self.carry_out(permitted(fields, may)?).await }.await;
-            // Hide nothing from a user who may alter the cluster. Such a user can grant itself any right, and must see
-            // which topics a promotion opens.
+            let mut result = match Order::from_fields(fields) {
+                Some(order) => self.carry_out(order).await,
+                None => Err(ClientError::kafka(ErrorCode::UnsupportedVersion, "the broker does not know this order")),
+            };
             if let Ok(Answer::Mirrors(all)) = &mut result
-                && !may(AclOperation::Alter)
+                && !sees_all
             {
                 all.iter_mut().for_each(|mirror| mirror.keep_visible(may_see));
             }
@@ -177,21 +177,5 @@ impl Mirrors {
             plan.problems.push(format!("ACLs: {error}"));
         }
         Ok((definition, plan))
-    }
-}
-
-fn permitted(fields: &Fields, may: &(dyn Fn(AclOperation) -> bool + Sync)) -> Result<Order> {
-    let require = |right| match may(right) {
-        true => Ok(()),
-        false => Err(ClientError::kafka(
-            ErrorCode::ClusterAuthorizationFailed,
-            format!("this needs the right {right:?} on the cluster"),
-        )),
-    };
-    require(AclOperation::Describe)?;
-    match Order::from_fields(fields) {
-        Some(order @ Order::Describe { .. }) => Ok(order),
-        Some(order) => require(AclOperation::Alter).map(|()| order),
-        None => Err(ClientError::kafka(ErrorCode::UnsupportedVersion, "the broker does not know this order")),
     }
 }

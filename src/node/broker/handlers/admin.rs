@@ -12,4 +12,5 @@ mod describe_topic_partitions;
 mod forwarded;
 mod list_config_resources;
 mod metadata;
+mod own_calls;
 mod remove_raft_voter;

@@ -11,7 +11,6 @@ use client::Address;
 use host::task::BoxFuture;
 use kafka_protocol::messages::DescribeClusterRequest;
 use model::NodeId;
-use model::acl::AclOperation;
 use registry::Code;
 use replicas::remote::Source;
 use wire::Context;
@@ -23,14 +22,9 @@ use super::{SchemaRegistry, TIMEOUT, TOPIC, keeper};
 impl SchemaRegistry {
     /// Answers a registry request from another broker, and returns the tagged fields for the response. The sender
     /// either believes that this broker leads `_schemas`, or has found the topic empty and needs the schemas that this
-    /// broker may still have in memory.
+    /// broker may still have in memory. The caller has checked that the sender has the right ClusterAction.
     pub fn answer_broker<'a>(&'a self, call: RegistryCall, context: &'a Context) -> BoxFuture<'a, TaggedFields> {
         Box::pin(async move {
-            let has_authorizer = self.security.has_authorizer();
-            let mut ignored = IgnoredRegistryCall { has_authorizer, ..Default::default() };
-            if !self.security.authorization(context).cluster(AclOperation::ClusterAction) {
-                return own_fields::with(&ignored);
-            }
             // A broker that finds `_schemas` empty asks the others which schemas they still have in memory. These
             // questions carry no client's name, so accept them on any listener. If we ignored them, the sender would
             // conclude that no schemas were lost, and would give out their ids again.
@@ -43,12 +37,18 @@ impl SchemaRegistry {
             }
             let listener = self.inter_broker_listener();
             if *context.session().listener != *listener {
-                ignored.inter_broker_listener = listener;
-                return own_fields::with(&ignored);
+                return self.refuse_broker(listener);
             }
             let answered = async { self.attempt(&Job::new(call, self)?, true).await };
             own_fields::with(&answered.await.unwrap_or_else(|failure| failure.0))
         })
+    }
+
+    /// Returns the tagged fields that refuse another broker's request. `inter_broker_listener` is empty if the sender
+    /// lacks ClusterAction.
+    pub fn refuse_broker(&self, inter_broker_listener: String) -> TaggedFields {
+        let has_authorizer = self.security.has_authorizer();
+        own_fields::with(&IgnoredRegistryCall { inter_broker_listener, has_authorizer, ..Default::default() })
     }
 
     /// Forwards a request to the broker `node`, and returns its answer. Gives up when the topic's leader changes.

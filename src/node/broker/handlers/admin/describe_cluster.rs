@@ -3,16 +3,12 @@
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
 use model::ErrorCode;
-use model::acl::{AclOperation, ResourceType};
 use requests::FileSlice;
 use requests::text::{text, text_or_null};
 use requests::{BROKERS, CONTROLLERS};
-use share_state::in_flight::InFlightQuery;
-use wire::own_fields::{BusiestClients, GroupWarnings, TaggedFields, TrafficQuery, UnreadQuery};
+use wire::own_fields::TrafficQuery;
 use wire::{Context, Handle, HandlerResponse, own_fields};
 
-use crate::metrics::activity::BrokerReport;
-use crate::metrics::traffic;
 use crate::node::Node;
 
 impl Handle<DescribeClusterRequest> for Node {
@@ -57,84 +53,11 @@ impl Handle<DescribeClusterRequest> for Node {
         if request.include_cluster_authorized_operations {
             response.cluster_authorized_operations = self.authorization(context).cluster_operations();
         }
-        // The report names all topics and groups, so only brokers get it.
-        if own_fields::is_requested::<BrokerReport>(&request.unknown_tagged_fields)
-            && self.authorization(context).cluster(AclOperation::ClusterAction)
-        {
-            own_fields::insert(
-                &mut response.unknown_tagged_fields,
-                &Box::pin(BrokerReport::of(&self.replicas, &self.groups, &self.metrics)).await,
-            );
-        }
-        if own_fields::is_requested::<own_fields::InterBrokerLogin>(&request.unknown_tagged_fields)
-            && let Some(login) = &self.scram_login
-            && self.authorization(context).cluster(AclOperation::Alter)
-        {
-            own_fields::insert(&mut response.unknown_tagged_fields, login);
-        }
-        self.add_client_reports(context, &request.unknown_tagged_fields, &mut response.unknown_tagged_fields).await;
-        if let Some(query) = own_fields::get::<InFlightQuery>(&request.unknown_tagged_fields) {
-            let rights = self.authorization(context);
-            if rights.group(AclOperation::Describe, &query.group) {
-                let is_visible = |topic: &str| rights.lists(AclOperation::Describe, ResourceType::Topic, topic);
-                let report = self.share.delivery.in_flight(&query.group, is_visible);
-                own_fields::insert(&mut response.unknown_tagged_fields, &report);
-            }
-        }
-        if let Some(registry) = &self.registry
-            && let Some(call) = own_fields::get::<own_fields::RegistryCall>(&request.unknown_tagged_fields)
-        {
-            let answer = if call.address.is_empty() {
-                own_fields::with(&registry.answer_tool(call, context).await)
-            } else {
-                registry.answer_broker(call, context).await
-            };
-            response.unknown_tagged_fields.extend(answer);
-        }
-        if request.unknown_tagged_fields.contains_key(&mirroring::TAG) {
-            let answer = self.answer_mirror_order(context, &request.unknown_tagged_fields).await;
-            response.unknown_tagged_fields.extend(answer);
-        }
+        response.unknown_tagged_fields = self.answer_own_calls(context, &request.unknown_tagged_fields).await;
         response.into()
     }
 
     fn has_long_response(&self, _context: &Context, request: &DescribeClusterRequest) -> bool {
         own_fields::is_requested::<TrafficQuery>(&request.unknown_tagged_fields)
-    }
-}
-
-impl Node {
-    /// Adds the reports that the request asks for, such as those about groups, storms and traffic.
-    async fn add_client_reports(&self, context: &Context, request: &TaggedFields, response: &mut TaggedFields) {
-        if own_fields::is_requested::<GroupWarnings>(request) {
-            own_fields::insert(response, &self.group_watch.visible_warnings(&self.authorization(context)));
-        }
-        if let Some(query) = own_fields::get::<TrafficQuery>(request) {
-            own_fields::insert(response, &traffic::report(&self.replicas, &query, &self.authorization(context)));
-        }
-        if own_fields::is_requested::<BusiestClients>(request)
-            && self.authorization(context).cluster(AclOperation::Describe)
-        {
-            own_fields::insert(response, &self.storms.busiest());
-        }
-        if own_fields::is_requested::<own_fields::RecentRefusals>(request)
-            && self.authorization(context).cluster(AclOperation::Describe)
-        {
-            own_fields::insert(response, &requests::refusals::latest());
-        }
-        let may_audit = || self.authorization(context).cluster(AclOperation::Alter);
-        if own_fields::is_requested::<own_fields::RecentAudit>(request) && may_audit() {
-            own_fields::insert(response, &requests::audit::recent(self.id()));
-        }
-        if own_fields::is_requested::<own_fields::ControllersAudit>(request) && may_audit() {
-            own_fields::insert(response, &Box::pin(self.controllers.recent_audit()).await);
-        }
-        if own_fields::is_requested::<UnreadQuery>(request)
-            && self.authorization(context).cluster(AclOperation::ClusterAction)
-            && let Some(query) = own_fields::get(request)
-            && let Some(report) = Box::pin(self.group_watch.leader.answer(query)).await
-        {
-            own_fields::insert(response, &report);
-        }
     }
 }

@@ -16,17 +16,19 @@ impl Node {
     /// after the command, and writes the differences to the audit log.
     pub(in crate::handlers) async fn answer_mirror_order(&self, context: &Context, fields: &Fields) -> Fields {
         let rights = self.authorization(context);
-        let may = |operation| rights.cluster(operation);
+        // Hide nothing from a user who may alter the cluster. Such a user can grant itself any right, and must see
+        // which topics a promotion opens.
+        let sees_all = rights.cluster_or_resource(AclOperation::Alter);
         let may_see = |subject: &Subject| match subject {
             Subject::Mirror => true,
             Subject::Topic(name) => rights.lists(AclOperation::Describe, ResourceType::Topic, name),
             Subject::Group(id) => rights.lists(AclOperation::Describe, ResourceType::Group, id),
         };
         let before = self.published();
-        let answer = self.mirrors.answer(fields, &may, &may_see).await;
+        let answer = self.mirrors.answer(fields, sees_all, &may_see).await;
         let Some(order) = Order::from_fields(fields) else { return answer };
         let Some(mirror) = changed_mirror(&order) else { return answer };
-        let caller = Caller::new("AlterMirror", context.session(), context.client_id());
+        let caller = caller(context);
         let resource = format!("mirror {mirror}");
         if let Some(Err(refusal)) = Result::<Answer, Refusal>::from_fields(&answer) {
             let code = ErrorCode::from_code(refusal.code).unwrap_or(ErrorCode::UnknownServerError);
@@ -43,6 +45,19 @@ impl Node {
         }
         answer
     }
+}
+
+/// Refuses an order because its sender lacks `right` on the cluster. Writes a refused change to the audit log.
+pub(in crate::handlers) fn refuse_mirror_order(context: &Context, fields: &Fields, right: AclOperation) -> Fields {
+    let code = ErrorCode::ClusterAuthorizationFailed;
+    if let Some(mirror) = Order::from_fields(fields).as_ref().and_then(changed_mirror) {
+        caller(context).refused(&format!("mirror {mirror}"), &ApiError::code(code));
+    }
+    Err::<Answer, _>(Refusal::new(code, format!("this needs the right {right:?} on the cluster"))).to_fields()
+}
+
+fn caller(context: &Context) -> Caller {
+    Caller::new("AlterMirror", context.session(), context.client_id())
 }
 
 /// Returns the mirror that an order may change.
