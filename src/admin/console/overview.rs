@@ -137,16 +137,16 @@ fn findings(visit: &Visit<'_>, tone: Tone, heading: &str, problems: &[&Problem])
         h2 { (heading) }
         (list(first))
         @if !rest.is_empty() { details { summary { (format::count(rest.len())) " more" } (list(rest)) } }
-        @if problems.iter().any(|problem| problem.advice.contains("ottla ")) { (client_properties::details(visit)) }
+        (client_properties::details(visit))
     };
     layout::notice(tone, text)
 }
 
 /// Links to the group or the topic that a finding is about.
 fn subject(problem: &Problem) -> Markup {
-    let address = match problem.subject.split_once(' ') {
-        Some(("group", name)) => layout::link("/group", &[("name", name)]),
-        Some(("topic", name)) => layout::link("/topic", &[("name", name)]),
+    let address = match (problem.group.as_deref(), problem.topic.as_deref()) {
+        (Some(name), _) => layout::link("/group", &[("name", name)]),
+        (_, Some(name)) => layout::link("/topic", &[("name", name)]),
         _ => return html! { (problem.subject) },
     };
     html! { a href=(address) { (problem.subject) } }

@@ -34,7 +34,7 @@ use crate::time::parse_duration;
 use crate::txn::hanging::MIN_AGE_MS;
 pub use clients::{BusyClient, GroupWarning, busiest_clients, group_warnings, refusals};
 use controllers::START_VOTERS;
-use problem::problem;
+use problem::{Kind, problem};
 pub use problem::{Problem, Severity};
 
 /// The options of `ottla cluster health`.
@@ -182,7 +182,7 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
     problems.extend(transactions::long_open(cluster, &reachable, args.max_transaction_age).await);
     // The sort is stable, so within a severity the quorum and the brokers stay ahead of the topics. Among the topics,
     // those with offline partitions come first.
-    problems.order_by_key(|it| (it.severity, it.subject.starts_with("topic ") && !it.message.ends_with("no leader")));
+    problems.order_by_key(|it| (it.severity, it.topic.is_some() && it.kind != Kind::NoLeader));
 
     let (is_healthy, brokers) = (problems.is_empty(), registered.len());
     Ok(Health {

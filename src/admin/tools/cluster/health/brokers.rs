@@ -6,8 +6,7 @@ use kafka_protocol::messages::DescribeLogDirsResponse;
 use wire::own_fields::{self, NodeTroubles};
 
 use super::problem::Severity::{Degraded, Outage, Risk};
-use super::problem::{Problem, problem};
-use super::topics::{BELOW_MIN_ISR, UNDER_REPLICATED};
+use super::problem::{Kind, Problem, problem};
 use crate::partition::state::PartitionState;
 use crate::report::counted;
 
@@ -21,11 +20,11 @@ pub fn down(
 ) -> Problem {
     let offline = partitions.iter().filter(|it| it.leader.is_none() && it.replicas.contains(&id)).count();
     let caused = topic_problems.iter().filter(|problem| problem.caused_by.contains(&id));
-    let topics = |start: &str| caused.clone().filter(|problem| problem.message.contains(start)).count();
+    let topics = |kind| caused.clone().filter(|problem| problem.kind == kind).count();
     let effects = [
         (offline, "partition has", "partitions have", "no leader"),
-        (topics(BELOW_MIN_ISR), "topic rejects", "topics reject", "acks=all"),
-        (topics(UNDER_REPLICATED), "topic is", "topics are", "under-replicated"),
+        (topics(Kind::BelowMinIsr), "topic rejects", "topics reject", "acks=all"),
+        (topics(Kind::UnderReplicated), "topic is", "topics are", "under-replicated"),
     ];
     let effects = effects.iter().filter(|(count, ..)| *count > 0);
     let effects =

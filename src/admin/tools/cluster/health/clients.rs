@@ -6,7 +6,7 @@ use serde::Serialize;
 use sorting::Order as _;
 use wire::own_fields::{self, BusiestClients, GroupWarnings, OwnField};
 
-use super::problem::{Problem, Severity, problem};
+use super::problem::{Kind, Problem, Severity, problem};
 use crate::report::counted;
 
 /// A group that needs attention.
@@ -61,7 +61,8 @@ pub struct BusyClient {
 impl GroupWarning {
     /// Returns the line of `ottla cluster health`.
     pub fn to_problem(&self) -> Problem {
-        problem(Severity::Risk, format!("group {}", self.group), &self.message, &self.advice)
+        let line = problem(Severity::Risk, format!("group {}", self.group), &self.message, &self.advice);
+        Problem { group: Some(self.group.clone()), ..line }
     }
 
     fn new(told: own_fields::GroupWarning) -> Self {
@@ -90,12 +91,9 @@ impl GroupWarning {
     }
 }
 
-const IDLE_GROUPS: &str = "idle groups";
-
 /// Replaces the one line that sums up the abandoned groups with a line for each group, as scripts expect.
 pub(super) fn spell_out(problems: &mut Vec<Problem>, warnings: &[GroupWarning]) {
-    let is_shared = |it: &Problem| it.subject.trim_start_matches(|c: char| c.is_ascii_digit()).trim() == IDLE_GROUPS;
-    if let Some(at) = problems.iter().position(is_shared) {
+    if let Some(at) = problems.iter().position(|problem| problem.kind == Kind::IdleGroups) {
         problems.splice(at..=at, warnings.iter().filter(|it| it.is_abandoned).map(GroupWarning::to_problem));
     }
 }
@@ -111,11 +109,11 @@ pub(super) fn group_problems(warnings: &[GroupWarning]) -> Vec<Problem> {
     let listed = warnings.iter().filter(|warning| !(are_many && warning.is_abandoned));
     let mut problems = Vec::from_iter(listed.map(GroupWarning::to_problem));
     if are_many {
-        let subject = format!("{} {IDLE_GROUPS}", abandoned.len());
+        let subject = format!("{} idle groups", abandoned.len());
         let message = format!("have lost records, or are about to: {}", crate::report::first_few(abandoned));
         let advice =
             "`ottla cluster health --json` lists them; remove those that nobody uses with `ottla group delete`";
-        problems.push(problem(Severity::Risk, subject, &message, advice));
+        problems.push(Problem { kind: Kind::IdleGroups, ..problem(Severity::Risk, subject, &message, advice) });
     }
     problems
 }

@@ -7,7 +7,7 @@ use kafka_protocol::messages::DescribeLogDirsResponse;
 use serde::Serialize;
 use wire::own_fields::{self, ReplicaReports};
 
-use super::problem::{Problem, Severity, problem};
+use super::problem::{Problem, Severity, topic_problem};
 use crate::partition::replicas::Offsets;
 use crate::report::counted;
 use crate::time::format_datetime;
@@ -57,16 +57,16 @@ pub fn of(
             let message =
                 format!("partition {index} on broker {broker}: no good copy is left of the offsets {offsets}{more}");
             let skip = command(&format!("partition skip --topic {topic} --partition {index}"));
-            problems.push(problem(
+            problems.push(topic_problem(
                 Severity::Outage,
-                format!("topic {topic}"),
+                topic,
                 message,
                 format!("restore a backup, or give up these records with `{skip}`"),
             ));
         } else if report.is_suspect || !report.holes.is_empty() {
             let message = format!("partition {index} on broker {broker}: damaged, and being repaired");
             let advice = "if this lasts, start the brokers of its other replicas, and see this broker's log";
-            problems.push(problem(Severity::Degraded, format!("topic {topic}"), message, advice));
+            problems.push(topic_problem(Severity::Degraded, topic, message, advice));
         }
     }
     let last = reports.iter().filter(|report| report.repairs > 0).max_by_key(|report| report.last_repair);

@@ -8,7 +8,7 @@ use serde::Serialize;
 use sorting::Order as _;
 use wire::own_fields;
 
-use super::problem::{Problem, Severity, problem};
+use super::problem::{Problem, Severity, topic_problem};
 use crate::time::format_datetime;
 
 /// Committed records that a partition has lost in the last 24 hours, for example in an unclean election.
@@ -55,6 +55,6 @@ impl DroppedRecords {
         };
         let message = format!("partition {partition}: {what} at {}", format_datetime(self.timestamp));
         let advice = "see \"Dropped records\" in docs/healing.md; this warning ends after 24 hours";
-        problem(Severity::Risk, format!("topic {topic}"), message, advice)
+        topic_problem(Severity::Risk, topic, message, advice)
     }
 }

@@ -9,7 +9,7 @@ use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use model::{ErrorCode, InternalTopic, TopicPartition};
 
-use super::problem::{Problem, Severity, problem};
+use super::problem::{Problem, Severity, topic_problem};
 use crate::configs::{self, Resource};
 use crate::error::ToolError;
 use crate::report::counted;
@@ -31,7 +31,7 @@ pub async fn leaders(
         let noun = if ids.len() == 1 { "partition" } else { "partitions" };
         let message = format!("{noun} {}: consumers cannot read from the leader: {cause}", joined(&ids));
         let advice = "check the other problems of the leader's broker, and that broker's log";
-        problem(Severity::Outage, format!("topic {topic}"), message, advice)
+        topic_problem(Severity::Outage, topic, message, advice)
     });
     let served = results.iter().filter(|(_, result)| result.is_ok()).map(|(partition, _)| partition.clone());
     Ok((served.collect(), problems.collect()))
@@ -65,5 +65,5 @@ pub async fn offsets_topic(
         "start more brokers; if the cluster is meant to be this small, restart the brokers with a lower \
          {OFFSETS_REPLICAS}"
     );
-    Ok(Some(problem(Severity::Outage, format!("topic {name}"), message, advice)))
+    Ok(Some(topic_problem(Severity::Outage, name, message, advice)))
 }

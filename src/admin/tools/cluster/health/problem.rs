@@ -19,6 +19,30 @@ pub struct Problem {
     /// The brokers that cause this problem by being down. Each of them has its own entry, which summarizes its effects.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub caused_by: Vec<i32>,
+    /// What is wrong.
+    #[serde(skip)]
+    pub kind: Kind,
+    /// The topic that `subject` names, if any.
+    #[serde(skip)]
+    pub topic: Option<String>,
+    /// The group that `subject` names, if any.
+    #[serde(skip)]
+    pub group: Option<String>,
+}
+
+/// The problems that code tells apart. Their texts are only for people.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// Partitions have no leader.
+    NoLeader,
+    /// Partitions have fewer in-sync replicas than `min.insync.replicas`.
+    BelowMinIsr,
+    /// Partitions have replicas that are out of sync, but enough that are in sync.
+    UnderReplicated,
+    /// One warning sums up many abandoned groups.
+    IdleGroups,
+    /// Any other problem.
+    Other,
 }
 
 /// How bad a problem is, the worst first.
@@ -49,7 +73,18 @@ pub fn problem(
     message: impl Into<String>,
     advice: impl Into<String>,
 ) -> Problem {
-    Problem { subject: subject.into(), message: message.into(), advice: advice.into(), severity, caused_by: Vec::new() }
+    let (subject, message, advice) = (subject.into(), message.into(), advice.into());
+    Problem { subject, message, advice, severity, caused_by: Vec::new(), kind: Kind::Other, topic: None, group: None }
+}
+
+/// Creates a problem that affects one topic.
+pub fn topic_problem(
+    severity: Severity,
+    topic: &str,
+    message: impl Into<String>,
+    advice: impl Into<String>,
+) -> Problem {
+    Problem { topic: Some(topic.to_owned()), ..problem(severity, format!("topic {topic}"), message, advice) }
 }
 
 impl fmt::Display for Problem {

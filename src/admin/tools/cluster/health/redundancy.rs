@@ -6,7 +6,7 @@ use client::cluster::Cluster;
 use model::InternalTopic;
 
 use super::problem::Severity::Risk;
-use super::problem::{Problem, problem};
+use super::problem::{Problem, problem, topic_problem};
 use crate::configs::{self, Configs};
 use crate::connect::command_line;
 use crate::partition::state::PartitionState;
@@ -62,7 +62,7 @@ fn findings(topics: &[Topic<'_>], brokers: usize, low_settings: &[&str], command
         } else if has_low_min_isr(internal, partitions, configs) {
             let set = command(&format!("config set --topic {} min.insync.replicas=2", first.topic));
             let message = "has min.insync.replicas=1, so an acknowledged record may be on one disk only";
-            found.warnings.push(problem(Risk, format!("topic {}", first.topic), message, format!("run `{set}`")));
+            found.warnings.push(topic_problem(Risk, &first.topic, message, format!("run `{set}`")));
         }
     }
     if brokers >= InternalTopic::REPLICAS && !unreplicated.is_empty() {
@@ -89,7 +89,7 @@ fn too_few_replicas(
         let lines = Vec::from_iter(low_settings.iter().map(|key| format!("{key}={expected}"))).join(" and ");
         advice += &format!("; also set {lines} in the brokers' configuration files, for internal topics created later");
     }
-    problem(Risk, format!("topic {name}"), message, advice)
+    topic_problem(Risk, name, message, advice)
 }
 
 /// Returns true for an internal topic that still has `min.insync.replicas=1` from when it had a single replica,
@@ -130,15 +130,15 @@ fn without_spare_replica(topics: &[Topic<'_>], brokers: usize, command: &dyn Fn(
         }
         let message =
             "min.insync.replicas leaves no replica to spare, so acks=all is rejected while one broker is down";
-        warnings.push(problem(Risk, subject(&names), message, advice(&names, verb, change, command)));
+        warnings.push(risk(&names, message, advice(&names, verb, change, command)));
     }
     warnings
 }
 
-fn subject(topics: &[&str]) -> String {
+fn risk(topics: &[&str], message: &str, advice: String) -> Problem {
     match topics {
-        [only] => format!("topic {only}"),
-        _ => format!("{} topics", topics.len()),
+        [only] => topic_problem(Risk, only, message, advice),
+        _ => problem(Risk, format!("{} topics", topics.len()), message, advice),
     }
 }
 
@@ -154,7 +154,7 @@ fn one_replica(topics: &[&str], brokers: usize, command: &dyn Fn(&str) -> String
     let owner = if topics.len() == 1 { "its" } else { "their" };
     let message = format!("only one replica among {brokers} brokers, so a lost disk loses {owner} records");
     let replicate = advice(topics, "partition move", "--replication-factor 3", command);
-    problem(Risk, subject(topics), message, replicate)
+    risk(topics, &message, replicate)
 }
 
 #[cfg(test)]

@@ -4,16 +4,12 @@ use client::protocol::joined;
 use sorting::Order as _;
 
 use super::problem::Severity::{Degraded, Outage, Risk};
-use super::problem::{Problem, problem};
+use super::problem::{Kind, Problem, topic_problem};
 use crate::configs::Configs;
 use crate::partition::state::PartitionState;
 
 /// The topic configuration keys that the checks need.
 pub const CONFIGS: [&str; 2] = ["min.insync.replicas", "unclean.leader.election.enable"];
-
-/// The phrases that distinguish the two problems of lagging replicas.
-pub const BELOW_MIN_ISR: &str = "below min.insync.replicas";
-pub const UNDER_REPLICATED: &str = "under-replicated";
 
 /// What the checks of a topic need to know about its cluster.
 pub struct Context<'a> {
@@ -69,15 +65,14 @@ impl Context<'_> {
 pub fn problems(partitions: &[PartitionState], configs: &Configs, context: &Context<'_>) -> Vec<Problem> {
     let Some(first) = partitions.first() else { return Vec::new() };
     let topic = first.topic.as_str();
-    let subject = format!("topic {topic}");
     let mut problems = Vec::new();
-    let mut add = |severity, affected: &[&PartitionState], message: &str, absent: Vec<i32>| {
+    let mut add = |kind, severity, affected: &[&PartitionState], message: &str, absent: Vec<i32>| {
         if !affected.is_empty() {
             let ids = joined(affected.iter().map(|partition| partition.partition));
             let noun = if affected.len() == 1 { "partition" } else { "partitions" };
             let caused_by: Vec<i32> = absent.iter().copied().filter(|id| context.down.contains(id)).collect();
             let advice = context.advice(affected[0], &absent);
-            let found = problem(severity, &subject, format!("{noun} {ids}: {message}"), advice);
+            let found = Problem { kind, ..topic_problem(severity, topic, format!("{noun} {ids}: {message}"), advice) };
             // A problem with a `caused_by` is usually not printed, but only summarized in the lines about the brokers
             // that are down. So leave `caused_by` empty if a replica also lags on a running broker, because that is a
             // separate problem. An outage is always printed, so it gets its `caused_by` in any case.
@@ -90,7 +85,7 @@ pub fn problems(partitions: &[PartitionState], configs: &Configs, context: &Cont
     };
 
     let offline = select(&|partition| partition.leader.is_none());
-    add(Outage, &offline, "no leader", brokers_of(&offline, |it| it.replicas.clone()));
+    add(Kind::NoLeader, Outage, &offline, "no leader", brokers_of(&offline, |it| it.replicas.clone()));
 
     let min_isr: usize = configs.get("min.insync.replicas").and_then(|value| value.parse().ok()).unwrap_or(1);
     let select_lagging = |is_below_min_isr: bool| {
@@ -102,16 +97,16 @@ pub fn problems(partitions: &[PartitionState], configs: &Configs, context: &Cont
                 && (partition.isr.len() < required) == is_below_min_isr
         })
     };
-    let below_message = format!("{BELOW_MIN_ISR}={min_isr}, so acks=all is rejected");
-    for (severity, message) in [(Outage, below_message.as_str()), (Degraded, UNDER_REPLICATED)] {
-        let affected = select_lagging(severity == Outage);
-        add(severity, &affected, message, brokers_of(&affected, PartitionState::lagging));
-    }
+    let below = select_lagging(true);
+    let message = format!("below min.insync.replicas={min_isr}, so acks=all is rejected");
+    add(Kind::BelowMinIsr, Outage, &below, &message, brokers_of(&below, PartitionState::lagging));
+    let lagging = select_lagging(false);
+    add(Kind::UnderReplicated, Degraded, &lagging, "under-replicated", brokers_of(&lagging, PartitionState::lagging));
 
     if configs.get("unclean.leader.election.enable").is_some_and(|value| value == "true") {
         let command = (context.command)(&format!("config set --topic {topic} unclean.leader.election.enable=false"));
         let advice = format!("run `{command}`, unless availability matters more");
-        problems.push(problem(Risk, &subject, "allows an unclean leader election, which may lose records", advice));
+        problems.push(topic_problem(Risk, topic, "allows an unclean leader election, which may lose records", advice));
     }
     problems
 }
@@ -154,6 +149,17 @@ topic orders: partition 2: below min.insync.replicas=2, so acks=all is rejected;
 topic orders: partition 1: under-replicated; start broker 3
 ";
         assert_eq!(text(&partitions, "2"), expected);
+    }
+
+    #[test]
+    fn a_broker_that_is_down_sums_up_its_effects_whatever_their_texts_are() {
+        let configs = Configs::from([("min.insync.replicas".to_owned(), "2".to_owned())]);
+        let context = Context { running: &[1, 4], down: &[2], command: &str::to_owned };
+        let partitions = [partition(0, Some(1), &[1, 2], &[1]), partition(1, Some(1), &[1, 2, 4], &[1, 4])];
+        let mut found = problems(&partitions, &configs, &context);
+        found.iter_mut().for_each(|problem| problem.message.clear());
+        let down = super::super::brokers::down(2, context.running, &partitions, &found, context.command);
+        assert_eq!(down.message, "is down (fenced): 1 topic rejects acks=all, 1 topic is under-replicated");
     }
 
     #[test]
