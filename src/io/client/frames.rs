@@ -22,8 +22,11 @@ const INITIAL_BUFFER: usize = 64 << 10;
 const MIN_READ: usize = 512;
 /// The size of a response's length prefix, in bytes.
 const PREFIX: usize = 4;
-/// The end of the error message if a connection's deadline passes before its host name is resolved.
-pub(crate) const DNS_TIMEOUT: &str = "the DNS lookup timed out";
+
+/// The cause of an error if a connection's deadline passes before its host name is resolved. It holds the address.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}: the DNS lookup timed out")]
+pub(crate) struct DnsTimeout(String);
 
 /// The sending half of a connection.
 #[derive(Debug)]
@@ -76,7 +79,7 @@ pub async fn open(
     deadline: Instant,
 ) -> io::Result<(RequestSender, ResponseReceiver, Option<Instant>)> {
     let options = SocketOptions { receive_buffer_bytes, send_buffer_bytes: -1, ..SocketOptions::default() };
-    let mut on_timeout = "connection timed out";
+    let mut is_looking_up = false;
     let connect = async {
         if let Some(shortcut) = &channel.shortcut
             && shortcut.host == host
@@ -85,9 +88,9 @@ pub async fn open(
             return channel.build(Stream::connect(shortcut.bound, options).await?, host).await;
         }
         let stream = loop {
-            on_timeout = DNS_TIMEOUT;
+            is_looking_up = true;
             let addresses = names::look_up(host, port).await?;
-            on_timeout = "connection timed out";
+            is_looking_up = false;
             let connecting = connect_to_any(addresses.clone(), deadline, move |to| Stream::connect(to, options));
             tokio::select! {
                 biased;
@@ -99,7 +102,11 @@ pub async fn open(
         channel.build(stream, host).await
     };
     let connected = host::task::timeout_at(deadline, connect).await;
-    connected.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, format!("{host}:{port}: {on_timeout}")))?
+    match connected {
+        Ok(result) => result,
+        Err(_) if is_looking_up => Err(io::Error::new(io::ErrorKind::TimedOut, DnsTimeout(format!("{host}:{port}")))),
+        Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, format!("{host}:{port}: connection timed out"))),
+    }
 }
 
 /// Tries the addresses in turn. Each attempt but the last gets half of the time left until `deadline`, so that one

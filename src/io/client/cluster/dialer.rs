@@ -13,7 +13,7 @@ use wire::client::{AnyRequest, AnyResponse, ClientRequest};
 
 use super::Address;
 use crate::error::ClientError;
-use crate::frames::DNS_TIMEOUT;
+use crate::frames::DnsTimeout;
 use crate::{ChannelBuilder, Connection};
 
 /// The head start that an address gets before the next one is tried too.
@@ -109,7 +109,7 @@ impl Dialer {
         };
         ClientError::Connection(match error.kind() {
             ErrorKind::PermissionDenied => return ClientError::Login(error.to_string()),
-            ErrorKind::TimedOut if error.to_string().ends_with(DNS_TIMEOUT) => error.to_string(),
+            ErrorKind::TimedOut if error.get_ref().is_some_and(|cause| cause.is::<DnsTimeout>()) => error.to_string(),
             _ if is_closed(error) => format!("{address} closed the connection; {hint}"),
             ErrorKind::InvalidData if self.channel.tls.is_none() => {
                 format!("{address} did not respond like a Kafka broker: {error}; {hint}")
