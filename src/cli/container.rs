@@ -89,16 +89,5 @@ pub fn announce(id: NodeId) {
 
 fn print(settings: &config::Settings) -> io::Result<()> {
     let mut out = io::stdout().lock();
-    settings.iter().try_for_each(|(key, value)| writeln!(out, "{key}={}", escape(value)))
-}
-
-/// Escapes a value for a properties file, which is read as ISO 8859-1.
-fn escape(value: &str) -> String {
-    let escaped = value.encode_utf16().map(|unit| match u8::try_from(unit) {
-        Ok(b'\\') => r"\\".to_owned(),
-        Ok(b'\n') => r"\n".to_owned(),
-        Ok(byte @ b' '..=b'~') => char::from(byte).to_string(),
-        _ => format!(r"\u{unit:04x}"),
-    });
-    escaped.collect()
+    settings.iter().try_for_each(|(key, value)| writeln!(out, "{key}={}", config::escape_property(value)))
 }

@@ -47,14 +47,5 @@ pub fn details(visit: &Visit<'_>) -> Markup {
 
 /// Escapes text twice: first as a JAAS string, and then as a value in a properties file.
 fn escaped(text: &str) -> String {
-    let mut out = String::new();
-    for unit in text.encode_utf16() {
-        match u8::try_from(unit) {
-            Ok(b'\\') => out += r"\\\\",
-            Ok(b'"') => out += r#"\\""#,
-            Ok(plain @ b' '..=b'~') => out.push(plain.into()),
-            _ => out += &format!("\\u{unit:04x}"),
-        }
-    }
-    out
+    config::escape_property(&text.replace('\\', r"\\").replace('"', r#"\""#))
 }

@@ -6,6 +6,7 @@ use std::io;
 use std::path::Path;
 use std::process::Command;
 
+use config::escape_property;
 use security::jaas::LoginModule;
 use sorting::Collect as _;
 use tools::{PROFILE_VARIABLE, RUN_VARIABLE, SERVERS_VARIABLE, shell_word};
@@ -97,13 +98,13 @@ impl Client<'_> {
         let mut java = format!("bootstrap.servers={}\nsecurity.protocol={}\n", self.servers, self.protocol);
         let mut librdkafka = java.clone();
         if let Some(path) = self.authority {
-            java += &format!("ssl.truststore.type=PEM\nssl.truststore.location={}\n", property_value(path));
+            java += &format!("ssl.truststore.type=PEM\nssl.truststore.location={}\n", escape_property(path));
             librdkafka += &format!("ssl.ca.location={path}\n");
         }
         if let Some(User { name, password }) = self.user {
             let options = [("username".to_owned(), name.clone()), ("password".to_owned(), password.clone())];
             let module = LoginModule { class: PLAIN_MODULE.to_owned(), options: options.collect_map() };
-            java += &format!("sasl.mechanism={MECHANISM}\nsasl.jaas.config={}\n", property_value(&module.to_string()));
+            java += &format!("sasl.mechanism={MECHANISM}\nsasl.jaas.config={}\n", escape_property(&module.to_string()));
             librdkafka += &format!("sasl.mechanism={MECHANISM}\nsasl.username={name}\nsasl.password={password}\n");
         }
         let stem = format!("{}/{}", folder.display(), self.user.map_or("client", |user| &user.name));
@@ -111,15 +112,4 @@ impl Client<'_> {
         std::fs::write(format!("{stem}.conf"), librdkafka)?;
         Ok(stem)
     }
-}
-
-/// Escapes a value for a properties file. The result is ASCII, so it does not matter whether a client reads the file as
-/// Latin-1 or as UTF-8.
-fn property_value(text: &str) -> String {
-    let escape = |unit: u16| match u8::try_from(unit) {
-        Ok(b'\\') => r"\\".to_owned(),
-        Ok(byte @ b' '..=b'~') => char::from(byte).to_string(),
-        _ => format!("\\u{unit:04x}"),
-    };
-    text.encode_utf16().map(escape).collect()
 }

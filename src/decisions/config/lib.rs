@@ -62,7 +62,7 @@ pub use lint::{Finding, FindingKind, lint};
 pub use listeners::Listeners;
 pub use node::{CONSOLE_ENABLE, CONSOLE_LISTENER, METRICS_LISTENER, METRICS_NAMING, NodeConfig};
 pub use offset_reset::OffsetReset;
-pub use properties::{decode_properties, java_properties, parse_override, parse_properties};
+pub use properties::{decode_properties, escape_property, java_properties, parse_override, parse_properties};
 pub use providers::{Environment, resolve_dynamic, resolve_providers};
 pub use readable::readable;
 pub use registry::{REGISTRY_LISTENER, REGISTRY_SECURITY, RegistryConfig, SCHEMA_VALIDATION};

@@ -15,6 +15,21 @@ pub fn decode_properties(bytes: &[u8]) -> String {
     bytes.iter().copied().map(char::from).collect()
 }
 
+/// Escapes a value for a properties file. The result is ASCII, so it means the same in ISO 8859-1 and in UTF-8.
+pub fn escape_property(value: &str) -> String {
+    let mut escaped = String::new();
+    for unit in value.encode_utf16() {
+        match u8::try_from(unit) {
+            Ok(b' ') if escaped.is_empty() => escaped += r"\ ",
+            Ok(b'\\') => escaped += r"\\",
+            Ok(b'\n') => escaped += r"\n",
+            Ok(plain @ b' '..=b'~') => escaped.push(plain.into()),
+            _ => escaped += &format!(r"\u{unit:04x}"),
+        }
+    }
+    escaped
+}
+
 /// Returns the names and values of the `-Dname=value` options of a JVM, in their order.
 pub fn java_properties(options: &str) -> impl Iterator<Item = (&str, &str)> {
     let given = options.split_whitespace().filter_map(|option| option.strip_prefix("-D"));

@@ -63,17 +63,12 @@ pub(crate) fn custom_metadata(config: &RemoteStoreConfig, segment: &RemoteSegmen
     (!fields.is_empty()).then(|| [varint(fields.len() as u64), fields.concat()].concat().into())
 }
 
-fn varint(mut number: u64) -> Vec<u8> {
+fn varint(number: u64) -> Vec<u8> {
     let mut bytes = Vec::new();
-    while number >= 0x80 {
-        bytes.push(number as u8 | 0x80);
-        number >>= 7;
-    }
-    bytes.push(number as u8);
+    model::varint::write(&mut bytes, number);
     bytes
 }
 
 fn take_varint(bytes: &mut &[u8]) -> Option<u64> {
-    let len = bytes.iter().take(5).position(|byte| byte & 0x80 == 0)? + 1;
-    Some(bytes.split_off(..len)?.iter().rev().fold(0, |number, byte| number << 7 | u64::from(byte & 0x7f)))
+    model::varint::read(|| bytes.split_off_first().copied()).ok().map(u64::from)
 }

@@ -94,10 +94,10 @@ impl MetaProperties {
         Ok(Self { cluster_id: ClusterId(get("cluster.id")?.clone()), node_id, directory_id })
     }
 
-    /// Returns the content exactly as Kafka writes it.
+    /// Returns the content in the form that Kafka writes.
     pub fn to_text(&self, now: Timestamp) -> String {
         let directory = self.directory_id.map(|id| format!("directory.id={id}\n")).unwrap_or_default();
-        let cluster = properties::escape_value(&self.cluster_id.0);
+        let cluster = config::escape_property(&self.cluster_id.0);
         let (date, node) = (properties::java_date(now), self.node_id);
         format!("#\n#{date}\nnode.id={node}\n{directory}version=1\ncluster.id={cluster}\n")
     }
@@ -128,7 +128,10 @@ mod tests {
     fn special_characters_in_a_cluster_id_are_escaped() {
         let dir = tempfile::tempdir().unwrap();
         assert!(MetaProperties::read(dir.path()).unwrap().is_none());
-        let meta = MetaProperties { cluster_id: ClusterId(" a=b:c#ü".into()), node_id: NodeId(0), directory_id: None };
+        let meta =
+            MetaProperties {
+                cluster_id: ClusterId(" a=b:c#ü\\\r\n😀".into()), node_id: NodeId(0), directory_id: None
+            };
         meta.write(dir.path(), Timestamp(0)).unwrap();
         assert_eq!(MetaProperties::read(dir.path()).unwrap(), Some(meta));
     }

@@ -1,24 +1,7 @@
-//! Writes the parts of `meta.properties` as `java.util.Properties` does.
+//! Writes the date in `meta.properties` as `java.util.Properties` does.
 
 use chrono::DateTime;
 use model::Timestamp;
-
-/// Escapes a value like `Properties.store`.
-pub(crate) fn escape_value(value: &str) -> String {
-    let mut out = String::with_capacity(value.len());
-    for (at, c) in value.char_indices() {
-        match c {
-            ' ' if at == 0 => out.push_str("\\ "),
-            '\t' => out.push_str("\\t"),
-            '\n' => out.push_str("\\n"),
-            '\r' => out.push_str("\\r"),
-            '\u{c}' => out.push_str("\\f"),
-            '\\' | '=' | ':' | '#' | '!' => out.extend(['\\', c]),
-            c => out.push(c),
-        }
-    }
-    out
-}
 
 /// Formats a time like `java.util.Date`, in UTC.
 pub(crate) fn java_date(now: Timestamp) -> String {

@@ -23,7 +23,7 @@ use std::time::Duration;
 use host::sync::{Mutex, RwLock};
 use metadata::Image;
 use model::batch::Compression;
-use model::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, PartitionIndex, TopicPartition};
+use model::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, PartitionIndex, TopicPartition, coordinator_partition};
 use replicas::{ReplicaManager, UnfitLeaders};
 use storage::disk::Disk;
 use tokio::sync::Semaphore;
@@ -157,7 +157,7 @@ impl<M: CoordinatorShard> Coordinators<M> {
     /// NOT_COORDINATOR if this broker does not run it.
     pub fn of(&self, name: &str) -> Result<Arc<Coordinator<M>>, ErrorCode> {
         let serving = self.serving.read();
-        let coordinator = serving.led.get(&partition_of(name, serving.partitions));
+        let coordinator = serving.led.get(&coordinator_partition(name, serving.partitions));
         coordinator.cloned().ok_or(ErrorCode::NotCoordinator)
     }
 
@@ -168,7 +168,7 @@ impl<M: CoordinatorShard> Coordinators<M> {
     pub fn partition_of(&self, name: &str) -> Result<TopicPartition, ErrorCode> {
         match self.serving.read().partitions {
             0 => Err(ErrorCode::CoordinatorNotAvailable),
-            count => Ok(TopicPartition { topic: M::TOPIC.into(), partition: partition_of(name, count) }),
+            count => Ok(TopicPartition { topic: M::TOPIC.into(), partition: coordinator_partition(name, count) }),
         }
     }
 
@@ -228,29 +228,16 @@ async fn run<M: CoordinatorShard>(
     }
 }
 
-/// Maps a group id or transactional id to one of `count` partitions, using Java's `String.hashCode`
-/// (`GroupCoordinatorService.partitionFor`).
-fn partition_of(name: &str, count: usize) -> PartitionIndex {
-    let add = |hash: i32, unit: u16| hash.wrapping_mul(31).wrapping_add(i32::from(unit));
-    let hash = match name.is_ascii() {
-        true => name.bytes().map(u16::from).fold(0, add),
-        false => name.encode_utf16().fold(0, add),
-    };
-    let count = i32::try_from(count).unwrap_or(i32::MAX).max(1);
-    // The absolute value of `i32::MIN` overflows, so use 0 for it, as Kafka's `Utils.abs` does.
-    PartitionIndex(hash.checked_abs().unwrap_or(0) % count)
-}
-
 /// Maps a group id or transactional id to a partition of an internal topic, and returns that partition's leader; `None`
 /// if there is no leader.
 pub fn leader_for(image: &Image, topic: &str, name: &str) -> Option<NodeId> {
     let topic = image.topic(topic)?;
-    let leader = topic.partitions.get(&partition_of(name, topic.partitions.size()))?.leader;
+    let leader = topic.partitions.get(&coordinator_partition(name, topic.partitions.size()))?.leader;
     (leader != NodeId::NONE).then_some(leader)
 }
 
 /// As [`leader_for`], but returns the partition's leader epoch; `None` if the topic does not exist.
 pub fn leader_epoch_for(image: &Image, topic: &str, name: &str) -> Option<LeaderEpoch> {
     let topic = image.topic(topic)?;
-    Some(topic.partitions.get(&partition_of(name, topic.partitions.size()))?.leader_epoch)
+    Some(topic.partitions.get(&coordinator_partition(name, topic.partitions.size()))?.leader_epoch)
 }

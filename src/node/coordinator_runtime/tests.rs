@@ -14,7 +14,7 @@ use replication::leader::{FollowerFetch, PartitionLeadership};
 use replication::validate::Rules;
 use storage::log::{Log, LogConfig, OpenOptions};
 
-use super::{Coordinator, CoordinatorShard, EncodedRecord, Runtime, RuntimeConfig, ShardEffect, partition_of, run};
+use super::{Coordinator, CoordinatorShard, EncodedRecord, Runtime, RuntimeConfig, ShardEffect, run};
 
 /// Each request is a number to add to the sum; 0 only reads the sum. See the constants below for other requests.
 struct Sum {
@@ -387,19 +387,4 @@ async fn a_coordinator_with_a_damaged_partition_does_not_serve() {
         assert!(!partition.log().is_offline());
         second.resign();
     }
-}
-
-#[test]
-fn partitions_are_chosen_by_javas_hash() {
-    // The expected partitions are derived from Java's `String.hashCode`.
-    assert_eq!(partition_of("", 50), PartitionIndex(0));
-    assert_eq!(partition_of("a", 50), PartitionIndex(97 % 50));
-    assert_eq!(partition_of("group", 50), PartitionIndex(98_629_247 % 50));
-    assert_eq!(partition_of("my-consumer", 50), PartitionIndex(23), "a negative hash should be made positive");
-    assert_eq!(partition_of("c-range", 4), PartitionIndex(1));
-    assert_eq!(
-        partition_of("polygenelubricants", 50),
-        PartitionIndex(0),
-        "a hash of i32::MIN should map to partition 0"
-    );
 }

@@ -25,8 +25,9 @@ pub async fn warnings(here: &mut Cluster, topics: &[TopicStatus]) -> Vec<Notice>
     let mut warnings = Vec::new();
     for (topic, pauses) in by_topic {
         if let Some(ms) = pauses.unproven_pause_ms() {
+            let pause = model::rough_duration(ms);
             let finding =
-                format!("it has pauses of {} or more between records, and has not been still for longer", span(ms));
+                format!("it has pauses of {pause} or more between records, and has not been still for longer");
             let advice = "if a producer is still running, `ottla mirror describe` will name its records";
             warnings.push(Notice::topic(&topic, format!("{finding}: {advice}")));
         }
@@ -35,14 +36,6 @@ pub async fn warnings(here: &mut Cluster, topics: &[TopicStatus]) -> Vec<Notice>
         warnings.push(Notice::general("it is not known for all topics whether they are written only now and then"));
     }
     warnings
-}
-
-fn span(ms: i64) -> String {
-    match ms / 1_000 {
-        seconds @ ..120 => format!("{seconds}s"),
-        seconds @ ..7_200 => format!("{}m", seconds / 60),
-        seconds => format!("{}h", seconds / 3_600),
-    }
 }
 
 async fn sample(

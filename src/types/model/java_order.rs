@@ -6,7 +6,7 @@ use sorting::Order as _;
 /// Returns `String.hashCode`, with the high bits mixed into the low bits as in `HashMap.hash` and Scala's
 /// `improveHash`.
 fn hash(name: &str) -> u32 {
-    let hash = name.encode_utf16().fold(0u32, |h, unit| h.wrapping_mul(31).wrapping_add(unit.into()));
+    let hash = crate::text::java_hash(name).cast_unsigned();
     hash ^ (hash >> 16)
 }
 

@@ -7,6 +7,7 @@
 pub mod acl;
 mod api_error;
 pub mod batch;
+mod duration;
 mod early_removal;
 mod error;
 mod handover;
@@ -24,8 +25,10 @@ mod subnet;
 mod text;
 mod topic;
 mod transaction_check;
+pub mod varint;
 
 pub use api_error::ApiError;
+pub use duration::{in_time_unit, rough_duration};
 pub use early_removal::may_leave_isr_early;
 pub use error::ErrorCode;
 pub use handover::HANDOVER_WAIT_MS;
@@ -40,6 +43,6 @@ pub use schema_demand::{SchemaDemand, SubjectStrategy};
 pub use schema_tag::{RecordPart, SchemaId, SchemaTag};
 pub use security::{KafkaPrincipal, SecurityProtocol, UserGroups};
 pub use subnet::{InvalidSubnet, Subnet};
-pub use text::{cut, java_trim};
+pub use text::{coordinator_partition, cut, java_trim};
 pub use topic::{CLUSTER_METADATA, InvalidTopicName, TopicName, TopicPartition};
 pub use transaction_check::{TransactionCheck, VerificationGuard};

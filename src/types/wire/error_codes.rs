@@ -86,15 +86,7 @@ impl<S: Slice> Walk<'_, S> {
     }
 
     fn varint(&mut self) -> Option<usize> {
-        let mut value = 0;
-        for shift in [0, 7, 14, 21, 28] {
-            let byte = self.byte()?;
-            value |= usize::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                break;
-            }
-        }
-        Some(value)
+        Some(model::varint::read(|| self.byte()).ok()? as usize)
     }
 
     /// Reads the length of a string, a byte array or an array. Returns 0 if the value is null.

@@ -216,18 +216,10 @@ impl<'a> Walk<'a> {
     }
 
     fn varint(&mut self) -> Result<u32, Malformed> {
-        let mut value = 0u32;
-        for shift in [0, 7, 14, 21, 28] {
-            let byte = self.byte()?;
-            if shift == 28 && byte > 0x0f {
-                break;
-            }
-            value |= u32::from(byte & 0x7f) << shift;
-            if byte & 0x80 == 0 {
-                return Ok(value);
-            }
-        }
-        Err(Malformed::Length)
+        model::varint::read(|| self.byte().ok()).map_err(|error| match error {
+            model::varint::Error::Truncated => Malformed::Truncated,
+            model::varint::Error::TooLong => Malformed::Length,
+        })
     }
 
     /// Reads a length in the encoding of this version; `None` is null. In non-flexible versions, `long` selects a

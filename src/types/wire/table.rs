@@ -118,15 +118,7 @@ fn skip_tags(frame: &mut Bytes) -> Result<(), HeaderError> {
 }
 
 fn varint(frame: &mut Bytes) -> Result<u32, HeaderError> {
-    let mut value = 0u32;
-    for shift in [0, 7, 14, 21, 28] {
-        let byte = frame.try_get_u8().map_err(|_| HeaderError::Malformed)?;
-        value |= u32::from(byte & 0x7f) << shift;
-        if byte & 0x80 == 0 {
-            return Ok(value);
-        }
-    }
-    Err(HeaderError::Malformed)
+    crate::schema::read_varint(frame).map_err(|_| HeaderError::Malformed)
 }
 
 /// Declares the APIs of a node: one row per API with its versions.

@@ -94,12 +94,10 @@ pub fn latency(ms: f64) -> String {
     scaled(ms, 1000.0, &[" ms", " s"])
 }
 
-/// Formats a duration in its largest unit, such as `7 days` or `1.5 h`.
+/// Formats a duration with its fraction, such as `7 days` or `2.5 h`.
 pub fn duration(ms: i64) -> String {
-    let units =
-        [(172_800_000, 86_400_000, "days"), (3_600_000, 3_600_000, "h"), (60_000, 60_000, "min"), (1_000, 1_000, "s")];
-    let (_, unit, name) = units.into_iter().find(|(from, ..)| ms >= *from).unwrap_or((0, 1, "ms"));
-    format!("{} {name}", rounded(ms as f64 / f64::from(unit)))
+    let (count, unit) = model::in_time_unit(ms);
+    format!("{} {unit}", rounded(count))
 }
 
 /// Formats a timestamp in UTC, with milliseconds.
@@ -117,14 +115,8 @@ pub fn time(ms: i64) -> Markup {
 
 /// Formats the age of a timestamp (milliseconds since the Unix epoch); `None` if it is in the future.
 pub fn age(ms: i64) -> Option<String> {
-    let seconds = now().0.saturating_sub(ms) / 1_000;
-    Some(match seconds {
-        ..0 => return None,
-        0..120 => format!("{seconds} s"),
-        120..7_200 => format!("{} min", seconds / 60),
-        7_200..172_800 => format!("{} h", seconds / 3_600),
-        _ => format!("{} days", seconds / 86_400),
-    })
+    let age_ms = now().0.saturating_sub(ms);
+    (age_ms >= 0).then(|| model::rough_duration(age_ms))
 }
 
 /// Formats node ids as a comma-separated list.

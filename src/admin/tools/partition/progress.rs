@@ -120,11 +120,8 @@ impl Pace {
         if gained <= 0 {
             return Some(format!("{rate}, not catching up"));
         }
-        let time = match (left as f64 / gained as f64 * seconds).ceil() as u64 {
-            seconds @ ..120 => format!("{seconds} s"),
-            seconds @ 120..7200 => format!("{} min", seconds / 60),
-            seconds => format!("{} h", seconds / 3600),
-        };
+        let seconds_left = (left as f64 / gained as f64 * seconds).ceil();
+        let time = model::rough_duration((seconds_left * 1000.0) as i64);
         Some(format!("{rate}, ends in about {time}"))
     }
 

@@ -5,7 +5,6 @@
 use std::fmt::{self, Write};
 use std::io;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use host::troubles::{Held, Trouble};
 
@@ -125,19 +124,12 @@ fn effect(status: &Status) -> String {
     let free = Size(status.balance.max(0).unsigned_abs());
     let mut text = format!("{free} of {} are free", Size(status.capacity));
     if let Some(time) = status.full_in {
-        let _ = write!(text, "; at this rate it refuses producers in {}", in_words(time));
+        let time = model::rough_duration(time.as_millis() as i64);
+        let _ = write!(text, "; at this rate it refuses producers in about {time}");
     } else if level > Level::Ample {
         text += "; repairs, moves and mirrors wait";
     }
     text
-}
-
-fn in_words(time: Duration) -> String {
-    match time.as_secs() / 60 {
-        0..2 => "less than 2 minutes".to_owned(),
-        minutes @ 2..120 => format!("about {minutes} minutes"),
-        minutes => format!("about {} hours", minutes / 60),
-    }
 }
 
 /// A number of bytes, displayed in KiB, MiB or GiB.

@@ -133,7 +133,7 @@ fn health_says_when_a_disk_will_be_full_and_which_topic_fills_it() {
         lab.world.run_for(SECOND);
     }
     let warning = reported(&lab, 1, Trouble::DiskFilling);
-    let has_time = ["in about 3 minutes", "in about 4 minutes"].iter().any(|time| warning.contains(time));
+    let has_time = ["in about 3 min", "in about 4 min"].iter().any(|time| warning.contains(time));
     assert!(has_time && warning.contains("filled by flood"), "{warning}");
 }
 

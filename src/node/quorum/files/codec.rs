@@ -27,17 +27,9 @@ impl Writer {
         self.bytes(&value.to_be_bytes());
     }
 
-    fn unsigned(&mut self, mut value: u64) {
-        while value >= 0x80 {
-            self.0.push(value as u8 | 0x80);
-            value >>= 7;
-        }
-        self.0.push(value as u8);
-    }
-
     /// Writes the length of a compact array or string. It is encoded as `length + 1`, because 0 means null.
     pub(crate) fn length(&mut self, length: usize) {
-        self.unsigned(length as u64 + 1);
+        model::varint::write(&mut self.0, length as u64 + 1);
     }
 
     pub(crate) fn string(&mut self, text: &str) {
@@ -87,15 +79,7 @@ impl<'a> Reader<'a> {
     }
 
     fn unsigned(&mut self) -> Result<usize, Malformed> {
-        let mut value = 0u64;
-        for shift in (0..35).step_by(7) {
-            let [byte] = self.fixed()?;
-            value |= u64::from(byte & 0x7f) << shift;
-            if byte & 0x80 == 0 {
-                return usize::try_from(value).map_err(|_| Malformed);
-            }
-        }
-        Err(Malformed)
+        Ok(model::varint::read(|| self.u8().ok()).map_err(|_| Malformed)? as usize)
     }
 
     /// Reads length-prefixed bytes.

@@ -32,14 +32,6 @@ impl<'a> Replacer<'a> {
         Ok(result)
     }
 
-    fn varint(&mut self, mut value: usize) {
-        while value > 0x7f {
-            self.out.push(value as u8 | 0x80);
-            value >>= 7;
-        }
-        self.out.push(value as u8);
-    }
-
     fn text(&mut self) -> Result<(), Malformed> {
         let before = self.walk.rest;
         let length = self.walk.length(false)?.unwrap_or(0);
@@ -55,7 +47,7 @@ impl<'a> Replacer<'a> {
             return Err(Malformed::LongString(text.len()));
         }
         if self.walk.flexible {
-            self.varint(text.len() + 1);
+            model::varint::write(&mut self.out, text.len() as u64 + 1);
         } else {
             self.out.extend((text.len() as i16).to_be_bytes());
         }
@@ -99,7 +91,7 @@ impl<'a> Replacer<'a> {
                 Some(field) => inside.one(&field.kind)?,
                 None => inside.out.extend_from_slice(content),
             }
-            self.varint(inside.out.len());
+            model::varint::write(&mut self.out, inside.out.len() as u64);
             self.out.append(&mut inside.out);
             self.replacements += inside.replacements;
         }

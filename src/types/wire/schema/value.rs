@@ -237,16 +237,8 @@ pub fn write_varint(out: &mut BytesMut, mut value: u32) {
 
 /// Reads an unsigned varint of at most five bytes (`ByteUtils.readUnsignedVarint`).
 pub fn read_varint(input: &mut Bytes) -> Result<u32, DecodeError> {
-    let mut value = 0u32;
-    for shift in (0..35).step_by(7) {
-        let byte = input.try_get_u8().map_err(|_| DecodeError::TooShort)?;
-        if shift == 28 && byte > 0x0f {
-            return Err(DecodeError::Varint);
-        }
-        value |= u32::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Ok(value);
-        }
-    }
-    Err(DecodeError::Varint)
+    model::varint::read(|| input.try_get_u8().ok()).map_err(|error| match error {
+        model::varint::Error::Truncated => DecodeError::TooShort,
+        model::varint::Error::TooLong => DecodeError::Varint,
+    })
 }

@@ -186,18 +186,12 @@ async fn obstacle(cluster: &mut Cluster, all: &[PartitionState], harm: Harm, har
     let mut groups = Vec::new();
     if topic == InternalTopic::Offsets.name() {
         groups = crate::group::names(cluster).await.unwrap_or_default();
-        groups.retain(|group| harmed.contains(&partition_of(group, all.len())));
+        groups.retain(|group| harmed.contains(&model::coordinator_partition(group, all.len()).0));
     }
     if !groups.is_empty() {
         message += &format!("; these groups could not commit: {}", first_few(&groups));
     }
     Obstacle { subject: format!("topic {topic}"), partitions: harmed, groups, message }
-}
-
-/// Returns the partition of `__consumer_offsets` that has a group (`GroupCoordinator.partitionFor`).
-fn partition_of(group: &str, count: usize) -> i32 {
-    let hash = group.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
-    hash.checked_abs().unwrap_or(0) % i32::try_from(count).unwrap_or(i32::MAX)
 }
 
 /// Returns an obstacle if a broker has topics that the client may not describe. Metadata responses silently leave out
@@ -269,10 +263,5 @@ mod tests {
             let state = PartitionState { leader, replicas: replicas.into(), isr: isr.into(), ..Default::default() };
             assert_eq!(harm(&state, min_isr, &brokers), expected, "{state:?}");
         }
-    }
-
-    #[test]
-    fn groups_are_placed_by_javas_hash() {
-        assert_eq!(["g", "billing", "polygenelubricants"].map(|group| partition_of(group, 50)), [3, 9, 0]);
     }
 }
