@@ -5,6 +5,7 @@
 //! what clients send: [`MAX_EVENTS`] per group, [`MAX_TEXT`] per string, and [`MAX_BYTES`] for all groups together.
 //! A group's history ends when the group is deleted or expires.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 
 use model::{Timestamp, TopicName, cut};
@@ -23,17 +24,25 @@ const EVENT_BYTES: usize = 250;
 /// The maximum number of topics listed in an event.
 const MAX_TOPICS: usize = 5;
 
-/// The reason for the removal of a member whose session expired.
-pub(crate) const SESSION_EXPIRED: &str = "was removed: it sent no heartbeat within its session timeout";
-/// The reason for the removal of a member that did not take part in a rebalance.
-pub(crate) const NOT_REJOINED: &str = "was removed: it did not rejoin within the rebalance timeout";
-/// The reason for the removal of a member that did not fetch its assignment.
-pub(crate) const NOT_SYNCED: &str = "was removed: it sent no SyncGroup within the rebalance timeout";
-
-/// The reason for the removal of a member that did not revoke its partitions in time.
-pub(crate) const NOT_REVOKED: &str = "was removed: it did not revoke its partitions within the rebalance timeout";
+/// The reason recorded when a new member joins.
+pub(crate) const JOINED: Reason = Reason::new(Movement::Joined, "joined");
 /// The reason recorded when a static member rejoins with a new member id.
-pub(crate) const STATIC_MEMBER_RETURNED: &str = "returned as a static member, with a new member id";
+pub(crate) const STATIC_MEMBER_RETURNED: Reason =
+    Reason::new(Movement::Joined, "returned as a static member, with a new member id");
+/// The reason recorded when a member leaves by itself.
+pub(crate) const LEFT: Reason = Reason::new(Movement::Left, "left");
+/// The reason for the removal of a member whose session expired.
+pub(crate) const SESSION_EXPIRED: Reason =
+    Reason::new(Movement::Vanished, "was removed: it sent no heartbeat within its session timeout");
+/// The reason for the removal of a member that did not take part in a rebalance.
+pub(crate) const NOT_REJOINED: Reason =
+    Reason::new(Movement::Vanished, "was removed: it did not rejoin within the rebalance timeout");
+/// The reason for the removal of a member that did not fetch its assignment.
+pub(crate) const NOT_SYNCED: Reason =
+    Reason::new(Movement::Vanished, "was removed: it sent no SyncGroup within the rebalance timeout");
+/// The reason for the removal of a member that did not revoke its partitions in time.
+pub(crate) const NOT_REVOKED: Reason =
+    Reason::new(Movement::MissedPoll, "was removed: it did not revoke its partitions within the rebalance timeout");
 
 /// The placeholder member for events that no member caused.
 pub(crate) const NO_MEMBER: [&str; 3] = [""; 3];
@@ -50,27 +59,50 @@ pub(crate) enum Movement {
     MissedPoll,
 }
 
-impl Movement {
-    /// Returns `None` for an event in which no member joined or left.
-    pub(crate) fn of(event: &GroupEvent) -> Option<Self> {
-        /// Java's consumer includes this text in its reason for leaving after a missed poll (KIP-800).
-        const POLL_TIMEOUT: &str = "poll timeout";
-        match event.reason.as_str() {
-            NOT_REVOKED => Some(Self::MissedPoll),
-            SESSION_EXPIRED | NOT_REJOINED | NOT_SYNCED => Some(Self::Vanished),
-            reason if reason.starts_with("left") && reason.contains(POLL_TIMEOUT) => Some(Self::MissedPoll),
-            reason if reason.starts_with("left") => Some(Self::Left),
-            reason if reason.starts_with("joined") || reason.starts_with(STATIC_MEMBER_RETURNED) => Some(Self::Joined),
-            _ => None,
-        }
+/// Why a group changed.
+#[derive(Clone, Debug)]
+pub(crate) struct Reason {
+    /// `None` if no member joined or left.
+    pub movement: Option<Movement>,
+    pub text: Cow<'static, str>,
+}
+
+impl Reason {
+    pub(crate) const fn new(movement: Movement, text: &'static str) -> Self {
+        Self { movement: Some(movement), text: Cow::Borrowed(text) }
     }
+
+    /// Appends the reason that the client gave (KIP-800), if any.
+    pub(crate) fn with_given(mut self, given: Option<&str>) -> Self {
+        let Some(given) = given else { return self };
+        // Java's consumer has no other way to say that it leaves after a missed poll.
+        if self.movement == Some(Movement::Left) && given.contains("poll timeout") {
+            self.movement = Some(Movement::MissedPoll);
+        }
+        Self { text: format!("{}: {given}", self.text).into(), ..self }
+    }
+}
+
+impl<T: Into<Cow<'static, str>>> From<T> for Reason {
+    fn from(text: T) -> Self {
+        Self { movement: None, text: text.into() }
+    }
+}
+
+/// An event in the history of a group.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Entry {
+    /// The event as clients get it.
+    pub(crate) event: GroupEvent,
+    /// `None` if no member joined or left.
+    pub(crate) movement: Option<Movement>,
 }
 
 /// The events of all groups of a coordinator.
 #[derive(Debug)]
 pub(crate) struct Histories {
     /// The events by sequence number, oldest first.
-    events: BTreeMap<u64, (GroupId, GroupEvent)>,
+    events: BTreeMap<u64, (GroupId, Entry)>,
     /// The sequence numbers of each group's events, oldest first.
     groups: BTreeMap<GroupId, VecDeque<u64>>,
     /// The sequence number of the next event.
@@ -91,7 +123,7 @@ impl Histories {
     /// Starts the histories of a coordinator that was loaded at this time.
     pub(crate) fn new(loaded: Timestamp) -> Self {
         let reason = "this broker became the coordinator of the group; earlier events are not known";
-        let start = GroupEvent { timestamp: loaded, ..event(NO_MEMBER, reason) };
+        let start = GroupEvent { timestamp: loaded, ..event(NO_MEMBER, reason).event };
         Self {
             events: BTreeMap::new(),
             groups: BTreeMap::new(),
@@ -105,19 +137,20 @@ impl Histories {
 
     /// Adds the events of a [`Decision`], and drops the oldest events if a limit is exceeded. `deleted` has the groups
     /// that the decision deletes.
-    pub(crate) fn add(&mut self, at: Timestamp, events: Vec<(GroupId, GroupEvent)>, deleted: Vec<GroupId>) {
+    pub(crate) fn add(&mut self, at: Timestamp, events: Vec<(GroupId, Entry)>, deleted: Vec<GroupId>) {
         for group in std::mem::replace(&mut self.deleted, deleted) {
             for number in self.groups.remove(&group).unwrap_or_default() {
                 self.remove(number);
             }
         }
         self.decision = self.next;
-        for (group, event) in events {
-            self.bytes += size(&group, &event);
+        for (group, mut entry) in events {
+            entry.event.timestamp = at;
+            self.bytes += size(&group, &entry.event);
             let numbers = self.groups.entry(group.clone()).or_default();
             numbers.push_back(self.next);
             let surplus = if numbers.len() > MAX_EVENTS { numbers.front().copied() } else { None };
-            self.events.insert(self.next, (group, GroupEvent { timestamp: at, ..event }));
+            self.events.insert(self.next, (group, entry));
             self.next += 1;
             surplus.map(|number| self.remove(number));
             while self.bytes > MAX_BYTES {
@@ -125,7 +158,7 @@ impl Histories {
                     break;
                 };
                 let reason = "earlier events were dropped to save memory";
-                self.start = GroupEvent { timestamp: oldest.timestamp, ..self::event(NO_MEMBER, reason) };
+                self.start = GroupEvent { timestamp: oldest.timestamp, ..event(NO_MEMBER, reason).event };
             }
         }
     }
@@ -145,18 +178,23 @@ impl Histories {
         let numbers = self.groups.get(group);
         let events = numbers.into_iter().flatten().filter_map(|number| self.events.get(number));
         let is_below_limit = numbers.is_none_or(|numbers| numbers.len() < MAX_EVENTS);
-        is_below_limit.then_some(&self.start).into_iter().chain(events.map(|(_, event)| event)).cloned().collect()
+        is_below_limit
+            .then_some(&self.start)
+            .into_iter()
+            .chain(events.map(|(_, entry)| &entry.event))
+            .cloned()
+            .collect()
     }
 
     /// Returns the events of a group after a time, oldest first.
-    pub(crate) fn after(&self, group: &str, time: Timestamp) -> Vec<GroupEvent> {
+    pub(crate) fn after(&self, group: &str, time: Timestamp) -> Vec<Entry> {
         let events = self.groups.get(group).into_iter().flatten().filter_map(|number| self.events.get(number));
-        events.map(|(_, event)| event).filter(|event| event.timestamp > time).cloned().collect()
+        events.map(|(_, entry)| entry).filter(|entry| entry.event.timestamp > time).cloned().collect()
     }
 
     /// Removes and returns the event with this sequence number.
     fn remove(&mut self, number: u64) -> Option<GroupEvent> {
-        let (group, event) = self.events.remove(&number)?;
+        let (group, Entry { event, .. }) = self.events.remove(&number)?;
         self.bytes -= size(&group, &event);
         if let Some(numbers) = self.groups.get_mut(&group) {
             numbers.retain(|it| *it != number);
@@ -175,27 +213,25 @@ fn size(group: &GroupId, event: &GroupEvent) -> usize {
 
 /// Creates an event. `member` holds the member id, the `client.id` and the address. The timestamp is set when the event
 /// is added to the history.
-pub(crate) fn event(member: [&str; 3], reason: &str) -> GroupEvent {
+pub(crate) fn event(member: [&str; 3], reason: impl Into<Reason>) -> Entry {
+    let Reason { movement, text } = reason.into();
     let [member_id, client_id, client_host] = member.map(|text| cut(text, MAX_TEXT).to_owned());
-    GroupEvent { member_id, client_id, client_host, reason: cut(reason, MAX_TEXT).to_owned(), ..GroupEvent::default() }
+    let reason = cut(&text, MAX_TEXT).to_owned();
+    Entry { event: GroupEvent { member_id, client_id, client_host, reason, ..GroupEvent::default() }, movement }
 }
 
 impl Decision {
     /// Adds an event to the history of a group. The event is dropped if this decision's records cannot be written.
-    pub(crate) fn explain(&mut self, group: &GroupId, member: [&str; 3], reason: &str) {
+    pub(crate) fn explain(&mut self, group: &GroupId, member: [&str; 3], reason: impl Into<Reason>) {
         self.events.push((group.clone(), event(member, reason)));
     }
 }
 
-/// Appends the client's reason, if any, to `text`.
-pub(crate) fn with_reason(text: &str, given: Option<&str>) -> String {
-    given.map_or_else(|| text.to_owned(), |given| format!("{text}: {given}"))
-}
-
 /// Adds the topics of a member's new subscription to an event. The event names the first [`MAX_TOPICS`] topics and only
 /// counts the rest.
-pub(crate) fn with_topics<'a>(event: GroupEvent, topics: impl IntoIterator<Item = &'a TopicName>) -> GroupEvent {
+pub(crate) fn with_topics<'a>(mut entry: Entry, topics: impl IntoIterator<Item = &'a TopicName>) -> Entry {
     let mut topics = topics.into_iter();
-    let names = topics.by_ref().take(MAX_TOPICS).map(|topic| cut(topic, MAX_TEXT).to_owned()).collect();
-    GroupEvent { topics: names, more_topics: i32::try_from(topics.count()).unwrap_or(i32::MAX), ..event }
+    entry.event.topics = topics.by_ref().take(MAX_TOPICS).map(|topic| cut(topic, MAX_TEXT).to_owned()).collect();
+    entry.event.more_topics = i32::try_from(topics.count()).unwrap_or(i32::MAX);
+    entry
 }

@@ -158,7 +158,7 @@ pub(crate) struct Decision {
     pub(crate) records: Vec<Record>,
     pub(crate) effects: Vec<Effect>,
     /// The entries to add to the groups' rebalance histories.
-    pub(crate) events: Vec<(GroupId, GroupEvent)>,
+    pub(crate) events: Vec<(GroupId, history::Entry)>,
     /// The groups that are deleted, and whose histories end.
     pub(crate) deleted: Vec<GroupId>,
     /// The wall-clock time, for timestamps in records. Deadlines use the steady clock, which handlers receive as `now`.

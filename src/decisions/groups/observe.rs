@@ -2,10 +2,11 @@
 
 use model::{PartitionIndex, Timestamp, TopicName, TopicPartition};
 
+use crate::history::Entry;
 use crate::modern::{GroupMember, Membership};
 use crate::protocol::ConsumerProtocolAssignment;
 use crate::streams::tasks::{Role, TaskId};
-use crate::{CommittedOffset, Group, GroupEvent, GroupId, Groups, Map, State};
+use crate::{CommittedOffset, Group, GroupId, Groups, Map, State};
 
 /// Asks whether a group exists, and how many groups its coordinator has.
 #[derive(Clone, Debug, PartialEq)]
@@ -40,7 +41,7 @@ pub struct ObservedGroup {
     /// True if an open transaction contains offsets of the group.
     pub has_pending_offsets: bool,
     /// The recent events, oldest first.
-    pub events: Vec<GroupEvent>,
+    pub events: Vec<Entry>,
     /// The wall-clock time at which this broker became the coordinator. An earlier commit was made elsewhere.
     pub coordinated_since: Timestamp,
 }

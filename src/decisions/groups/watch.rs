@@ -162,12 +162,3 @@ impl Watch {
         findings
     }
 }
-
-/// Formats a duration for a message.
-fn duration(ms: i64) -> String {
-    match ms / 1_000 {
-        seconds @ ..120 => format!("{seconds} s"),
-        seconds @ ..7_200 => format!("{} min", seconds / 60),
-        seconds => format!("{} h", seconds / 3_600),
-    }
-}

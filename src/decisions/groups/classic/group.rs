@@ -6,6 +6,7 @@ use indexmap::IndexMap;
 use model::{ErrorCode, Timestamp, TopicName};
 
 use super::{GroupContext, Member};
+use crate::history::Reason;
 use crate::records::{GroupMetadataKey, GroupMetadataValue};
 use crate::timers::Timer;
 use crate::{GroupId, JoinGroup, JoinGroupResult, MemberId, Record, ReplyTo, SyncGroupResult};
@@ -189,7 +190,7 @@ impl ClassicGroup {
 
     /// Removes a member or a pending member id. If the member has a JoinGroup or SyncGroup request waiting for a
     /// response, that request fails with UNKNOWN_MEMBER_ID. `reason` is added to the group's rebalance history.
-    pub(super) fn remove(&mut self, ctx: &mut GroupContext<'_>, id: &str, reason: &str) {
+    pub(super) fn remove(&mut self, ctx: &mut GroupContext<'_>, id: &str, reason: Reason) {
         if let Some(mut member) = self.members.shift_remove(id) {
             ctx.out.explain(&self.id, member.names(), reason);
             if let Some(token) = self.take_join(&mut member) {

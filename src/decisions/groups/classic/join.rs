@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use model::{ErrorCode, Timestamp};
 
 use super::{ClassicGroup, GroupContext, GroupState, Member, NEW_MEMBER_JOIN_TIMEOUT_MS};
-use crate::history::{event, with_reason, with_topics};
+use crate::history::{JOINED, Reason, event, with_topics};
 use crate::timers::Timer;
 use crate::{Decision, Group, GroupId, Groups, JoinGroup, JoinGroupResult, MemberId, ReplyTo, State};
 
@@ -95,7 +95,7 @@ impl Groups {
 impl ClassicGroup {
     fn join(&mut self, ctx: &mut GroupContext<'_>, to: ReplyTo<JoinGroup>, request: JoinGroup) {
         if !self.accepts_member(ctx, &request.member) {
-            self.remove(ctx, &request.member, "was removed: the group has reached group.max.size");
+            self.remove(ctx, &request.member, "was removed: the group has reached group.max.size".into());
             ctx.respond(to, JoinGroupResult::failed(ErrorCode::GroupMaxSizeReached, ""));
             // The rebalance may have been waiting only for this member (KAFKA-21362).
             self.complete_if_all_joined(ctx);
@@ -161,7 +161,7 @@ impl ClassicGroup {
         // explain why the client joins the group.
         let reason = request.reason.as_deref().filter(|reason| !reason.contains(&*id));
         let names = [&id, request.client_id.as_str(), &request.client_host];
-        let joined = event(names, &with_reason("joined", reason));
+        let joined = event(names, JOINED.with_given(reason));
         ctx.out.events.push((self.id.clone(), with_topics(joined, topics.iter().flatten())));
         self.insert(Member {
             id,
@@ -240,7 +240,7 @@ impl ClassicGroup {
             None if unchanged => "rejoined as the group leader, for a new assignment",
             None => "rejoined with changed metadata, such as its owned partitions",
         };
-        let rejoined = event(member.names(), &with_reason(reason, request.reason.as_deref()));
+        let rejoined = event(member.names(), Reason::from(reason).with_given(request.reason.as_deref()));
         ctx.out.events.push((self.id.clone(), with_topics(rejoined, topics.iter().flatten())));
     }
 

@@ -3,7 +3,7 @@
 use model::{ErrorCode, Timestamp};
 
 use super::{ClassicGroup, GroupContext, GroupState};
-use crate::history::with_reason;
+use crate::history::LEFT;
 use crate::{Decision, Group, Groups, LeaveGroup, LeaveMemberResult, MemberId, MemberIdentity, State};
 
 impl Groups {
@@ -39,7 +39,7 @@ impl ClassicGroup {
         for leaving in members {
             let error = match self.find_leaving_member(&leaving) {
                 Ok(id) => {
-                    self.remove(ctx, &id, &with_reason("left", leaving.reason.as_deref()));
+                    self.remove(ctx, &id, LEFT.with_given(leaving.reason.as_deref()));
                     self.end_session(ctx, &id);
                     ErrorCode::None
                 }

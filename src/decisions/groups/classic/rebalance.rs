@@ -124,7 +124,7 @@ impl ClassicGroup {
     /// Begins a new generation in `state`. The caller has already incremented the generation id.
     fn next_generation(&mut self, ctx: &mut GroupContext<'_>, state: GroupState) {
         let reason = format!("generation {} began (members: {})", self.generation, self.members.len());
-        ctx.out.explain(&self.id, NO_MEMBER, &reason);
+        ctx.out.explain(&self.id, NO_MEMBER, reason);
         // Do not decode the subscriptions if they are too large for the group's record. Decoding takes a lot of memory,
         // and would be wasted: SyncGroup has to write that record, so the rebalance will fail anyway.
         let fits = self.metadata_bytes() <= ctx.settings.max_batch_bytes;

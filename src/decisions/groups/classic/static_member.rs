@@ -3,7 +3,7 @@
 use model::ErrorCode;
 
 use super::{ClassicGroup, GroupContext, GroupState, Member};
-use crate::history::{STATIC_MEMBER_RETURNED, with_reason};
+use crate::history::STATIC_MEMBER_RETURNED;
 use crate::timers::Timer;
 use crate::{JoinGroup, JoinGroupResult, MemberId, ReplyTo, SyncGroupResult};
 
@@ -27,7 +27,7 @@ impl ClassicGroup {
             self.state != GroupState::Stable || self.protocol != self.protocol_with(&new, &request);
         self.update(ctx, waits_for_rebalance.then_some(to), &request);
         let names = [&new, request.client_id.as_str(), &request.client_host];
-        ctx.out.explain(&self.id, names, &with_reason(STATIC_MEMBER_RETURNED, request.reason.as_deref()));
+        ctx.out.explain(&self.id, names, STATIC_MEMBER_RETURNED.with_given(request.reason.as_deref()));
         match self.state {
             GroupState::Stable if !waits_for_rebalance => {
                 let record = self.record(|member| member.assignment.clone());

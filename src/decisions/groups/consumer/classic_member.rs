@@ -16,7 +16,7 @@ use super::group::ConsumerGroup;
 use super::member::Member;
 use super::partitions::without_epochs;
 use super::records::Draft;
-use crate::history::with_reason;
+use crate::history::LEFT;
 use crate::modern::{GroupMember, MemberState, check_instance_id, require_static, unknown_member};
 use crate::records::ClassicProtocol;
 use crate::{Decision, Groups, Heartbeat, LeaveGroup, LeaveMemberResult, SyncGroup, SyncGroupResult, Timer};
@@ -115,7 +115,7 @@ impl Groups {
                 Ok(member) => {
                     if !leaving.contains(&member.id) {
                         leaving.push(member.id.clone());
-                        draft.explain(member.names(), &with_reason("left", it.reason.as_deref()));
+                        draft.explain(member.names(), LEFT.with_given(it.reason.as_deref()));
                     }
                     ErrorCode::None
                 }

@@ -9,7 +9,7 @@ use super::heartbeat::ConsumerGroupHeartbeatResult;
 use super::member::Member;
 use super::partitions::AssignedPartitions;
 use super::records::Draft;
-use crate::history::NOT_REVOKED;
+use crate::history::{LEFT, Movement, NOT_REVOKED, Reason};
 use crate::modern::{GroupMember, STATIC_LEAVE, check_instance_id, require_static, unknown_member};
 use crate::{ConsumerGroupHeartbeat, Decision, Group, GroupId, Groups, MemberId, State};
 
@@ -34,10 +34,11 @@ impl Groups {
         let mut draft = Draft::of(id, Some(group));
         if request.instance.is_some() && request.member_epoch == STATIC_LEAVE {
             draft.write_assignment(&left_temporarily(&member));
-            draft.explain(member.names(), "left temporarily: its partitions stay assigned until its session expires");
+            let text = "left temporarily: its partitions stay assigned until its session expires";
+            draft.explain(member.names(), Reason::new(Movement::Left, text));
             self.close_draft(draft, out)?;
         } else {
-            draft.explain(member.names(), "left");
+            draft.explain(member.names(), LEFT);
             self.fence_members(now, draft, std::slice::from_ref(&member.id), out);
         }
         Ok(ConsumerGroupHeartbeatResult {
@@ -90,7 +91,7 @@ impl Groups {
         now: Timestamp,
         id: &GroupId,
         member: &MemberId,
-        reason: &str,
+        reason: Reason,
         out: &mut Decision,
     ) {
         let Some(Group::Consumer(group)) = state.group(id) else { return };

@@ -7,7 +7,7 @@ use super::group::ConsumerGroup;
 use super::member::Member;
 use super::records::Draft;
 use super::{ApiError, pattern};
-use crate::history::{STATIC_MEMBER_RETURNED, event, with_reason, with_topics};
+use crate::history::{JOINED, STATIC_MEMBER_RETURNED, event, with_topics};
 use crate::modern::GroupMember;
 use crate::{GroupId, Groups};
 
@@ -102,16 +102,15 @@ impl Groups {
         if !is_new && old.topics == new.topics && old.regex == new.regex {
             return; // Nothing changed, so there is nothing to record.
         }
-        let reason = match &new.instance {
+        let mut reason = match &new.instance {
             Some(instance) if is_new && before.static_member(instance).is_some() => STATIC_MEMBER_RETURNED,
-            _ if is_new => "joined",
-            _ => "changed its subscription",
+            _ if is_new => JOINED,
+            _ => "changed its subscription".into(),
         };
-        let reason = match &new.regex {
-            Some(regex) => format!("{reason} with the regular expression {regex}"),
-            None => reason.to_owned(),
-        };
-        draft.events.push(with_topics(event(new.names(), &with_reason(&reason, client_reason)), &*new.topics));
+        if let Some(regex) = &new.regex {
+            reason.text = format!("{} with the regular expression {regex}", reason.text).into();
+        }
+        draft.events.push(with_topics(event(new.names(), reason.with_given(client_reason)), &*new.topics));
     }
 
     /// Bumps the group epoch if `force` is true or the metadata hash has changed.

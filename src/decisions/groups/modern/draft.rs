@@ -6,8 +6,8 @@ use std::sync::Arc;
 use model::{ApiError, ErrorCode, Timestamp};
 
 use super::{GroupMember, ModernGroup};
-use crate::history::{NO_MEMBER, event};
-use crate::{Decision, GroupEvent, GroupId, Groups, MemberId, Record};
+use crate::history::{Entry, NO_MEMBER, Reason, event};
+use crate::{Decision, GroupId, Groups, MemberId, Record};
 
 /// A working copy of a group, together with the records that change it. Each record is applied to the copy immediately,
 /// so that later changes see its effect.
@@ -22,7 +22,7 @@ pub(crate) struct Draft<G> {
     /// True if the metadata hash was computed from the current topics.
     pub topics_checked: bool,
     /// The events to add to the group's rebalance history, which explains why the group rebalanced.
-    pub events: Vec<GroupEvent>,
+    pub events: Vec<Entry>,
 }
 
 impl<G: ModernGroup> Draft<G> {
@@ -34,7 +34,7 @@ impl<G: ModernGroup> Draft<G> {
 
     /// Queues an event for the group's history. The event is recorded only if this draft is later written with
     /// `Decision::write`. `member` holds the member's id, its `client.id` and its address.
-    pub(crate) fn explain(&mut self, member: [&str; 3], reason: &str) {
+    pub(crate) fn explain(&mut self, member: [&str; 3], reason: impl Into<Reason>) {
         self.events.push(event(member, reason));
     }
 
@@ -66,7 +66,7 @@ impl<G: ModernGroup> Draft<G> {
             }
         }
         let (epoch, members) = (self.group.epoch, self.group.len());
-        self.explain(NO_MEMBER, &format!("epoch {epoch} began with a new target assignment (members: {members})"));
+        self.explain(NO_MEMBER, format!("epoch {epoch} began with a new target assignment (members: {members})"));
         self.write_target_epoch(epoch, wall);
     }
 }

@@ -9,7 +9,7 @@ use super::partitions::{StatePartitions, contains};
 use super::state_changes::{Start, StateChange, StateOperation, Waiter};
 use super::{Draft, Member, ShareGroup, assignor, records};
 use crate::consumer::partitions::Partitions;
-use crate::history::{NO_MEMBER, SESSION_EXPIRED, event, with_topics};
+use crate::history::{JOINED, LEFT, NO_MEMBER, Reason, SESSION_EXPIRED, event, with_topics};
 use crate::modern::{GroupMember, LEAVE, ModernGroup, check_epoch, unknown_member};
 use crate::{ClusterView, Decision, GroupId, Groups, State, Timer};
 
@@ -82,7 +82,7 @@ impl Groups {
         if request.member_epoch == LEAVE {
             let group = state.find::<ShareGroup>(id)?;
             let member = group.member(&request.member).ok_or_else(|| unknown_member(id, &request.member))?;
-            self.remove_share_member(Draft::of(id, Some(group)), member, "left", out);
+            self.remove_share_member(Draft::of(id, Some(group)), member, LEFT, out);
             return Ok(HeartbeatResult { member: request.member, epoch: LEAVE, ..Default::default() });
         }
         if !joins && state.group(id).is_none() {
@@ -176,7 +176,7 @@ impl Groups {
         }
     }
 
-    fn remove_share_member(&mut self, mut draft: Draft, member: &Member, reason: &str, out: &mut Decision) {
+    fn remove_share_member(&mut self, mut draft: Draft, member: &Member, reason: Reason, out: &mut Decision) {
         let id = draft.id.clone();
         draft.explain(member.names(), reason);
         draft.write(records::assignment(&id, &member.id, None));
@@ -222,7 +222,7 @@ fn update_member(draft: &mut Draft, old: &Member, request: ShareGroupHeartbeat) 
         ..old.clone()
     };
     if member.topics != old.topics {
-        let reason = if draft.group.member(&member.id).is_none() { "joined" } else { "changed its subscription" };
+        let reason = if draft.group.member(&member.id).is_none() { JOINED } else { "changed its subscription".into() };
         draft.events.push(with_topics(event(member.names(), reason), &*member.topics));
     }
     if member != *old {

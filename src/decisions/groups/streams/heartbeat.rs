@@ -15,6 +15,7 @@ use super::soft_state::ReportedOffsets;
 use super::status::{Status, StatusCode};
 use super::tasks::Tasks;
 use super::topology::Topology;
+use crate::history::JOINED;
 use crate::modern::{Draft, GroupMember, LEAVE, STATIC_LEAVE};
 use crate::{Decision, Groups, State, Timer};
 
@@ -182,8 +183,8 @@ impl Draft<StreamsGroup> {
         if before.metadata == after.metadata {
             return false;
         }
-        let reason =
-            if self.group.member(&after.id).is_none() { "joined" } else { "changed its process, tags or address" };
+        let is_new = self.group.member(&after.id).is_none();
+        let reason = if is_new { JOINED } else { "changed its process, tags or address".into() };
         self.write_metadata(after);
         let needs_rebalance = !is_static || before.metadata.differs_for_assignor(&after.metadata);
         if needs_rebalance {

@@ -8,12 +8,13 @@ use sorting::Collect as _;
 use super::group::StreamsGroup;
 use super::member::Member;
 use super::request::{StreamsGroupHeartbeat, StreamsGroupHeartbeatResult};
-use crate::history::SESSION_EXPIRED;
+use crate::history::{LEFT, Movement, Reason, SESSION_EXPIRED};
 use crate::modern::{Draft, GroupMember, STATIC_LEAVE};
 use crate::{Decision, GroupId, Groups, MemberId, State, Timer};
 
 /// The reason for the removal of a member that did not give up its tasks in time.
-const NOT_GIVEN_UP: &str = "was removed: it did not give up its tasks within the rebalance timeout";
+const NOT_GIVEN_UP: Reason =
+    Reason::new(Movement::MissedPoll, "was removed: it did not give up its tasks within the rebalance timeout");
 
 impl Groups {
     pub(super) fn streams_leave(
@@ -34,11 +35,12 @@ impl Groups {
             // When this static member returns, it starts at epoch 0. A member may commit offsets only for tasks that it
             // got in or before the epoch of its commit. So record all its tasks as assigned in epoch 0.
             let assigned = Arc::new(member.assigned.keys().map(|task| (task.clone(), 0)).collect_map());
-            draft.explain(member.names(), "left temporarily: its tasks stay assigned until its session expires");
+            let text = "left temporarily: its tasks stay assigned until its session expires";
+            draft.explain(member.names(), Reason::new(Movement::Left, text));
             draft.write_assignment(&Member { epoch: STATIC_LEAVE, assigned, revoking: Arc::default(), ..member });
             self.close_draft(draft, out)?;
         } else {
-            self.fence_streams_member(draft, &member, "left", out);
+            self.fence_streams_member(draft, &member, LEFT, out);
         }
         let (member, epoch) = (request.member.clone(), request.member_epoch);
         Ok(StreamsGroupHeartbeatResult { member, epoch, acceptable_recovery_lag: -1, ..Default::default() })
@@ -61,7 +63,7 @@ impl Groups {
         &mut self,
         mut draft: Draft<StreamsGroup>,
         member: &Member,
-        reason: &str,
+        reason: Reason,
         out: &mut Decision,
     ) {
         draft.explain(member.names(), reason);

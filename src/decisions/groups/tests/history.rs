@@ -48,6 +48,18 @@ fn the_history_omits_the_reason_for_a_rejoin_after_member_id_required() {
 }
 
 #[test]
+fn events_say_how_members_came_and_went() {
+    use crate::history::Movement::{Joined, Left, MissedPoll, Vanished};
+    let mut script = stable(&["a", "b", "c"]);
+    let late = MemberIdentity { reason: Some("consumer poll timeout has expired.".into()), ..leaving(&id("a"), None) };
+    leave(&mut script, 1, vec![late, leaving(&id("b"), None)]);
+    pass(&mut script, 10_000);
+    let entries = script.shard.machine().history.after("g", model::Timestamp(-1));
+    let movements = Vec::from_iter(entries.iter().filter_map(|entry| entry.movement));
+    assert_eq!(movements, [Joined, Joined, Joined, MissedPoll, Left, Vanished]);
+}
+
+#[test]
 fn a_new_coordinator_reports_that_earlier_events_are_unknown() {
     let mut new_coordinator = take_over(&stable(&["a"]), Settings::default());
     new_coordinator.event("", Event::Loaded);

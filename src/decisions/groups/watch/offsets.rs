@@ -10,7 +10,7 @@ use model::{Offset, Timestamp, TopicPartition};
 use wire::own_fields::UnreadAnswer;
 
 use super::rhythm::{Rhythm, Waiting};
-use super::{Finding, Kind, Question, Round, duration};
+use super::{Finding, Kind, Question, Round};
 use crate::ObservedGroup;
 
 /// Unread records are reported once they have used up this percentage of their retention.
@@ -144,7 +144,7 @@ impl Progress {
                     found(Kind::Retention, used.into(), message);
                 }
                 if state.stalled_ms >= limit_ms {
-                    let time = duration(state.stalled_ms);
+                    let time = model::rough_duration(state.stalled_ms);
                     let message = format!("has not moved from offset {offset} of {at} for {time}, with a lag of {lag}");
                     found(Kind::Stalled, state.stalled_ms, message);
                 }

@@ -6,11 +6,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use model::Timestamp;
+use model::{Timestamp, rough_duration};
 
-use super::{Finding, Kind, duration};
-use crate::history::Movement;
-use crate::{Client, GroupEvent, ObservedGroup};
+use super::{Finding, Kind};
+use crate::history::{Entry, Movement};
+use crate::{Client, ObservedGroup};
 
 /// The length of the window in which a client's rejoins are counted, as a multiple of `ottla.group.stall.ms`.
 const WINDOW: i64 = 10;
@@ -68,8 +68,8 @@ impl Rebalances {
         let window_ms = stall_ms.saturating_mul(WINDOW);
         self.rebalance_timeout_ms = group.rebalance_timeout_ms.or(self.rebalance_timeout_ms);
         let seen = self.last_event;
-        for event in group.events.iter().filter(|event| event.timestamp > seen) {
-            self.note(event);
+        for entry in group.events.iter().filter(|entry| entry.event.timestamp > seen) {
+            self.note(entry);
         }
         self.clients.retain(|_, visits| now.ms_since(visits.latest()) <= window_ms);
         self.note_epoch(group.epoch, now, stall_ms);
@@ -95,7 +95,7 @@ impl Rebalances {
             let all = visits.returns.len();
             let is_frequent = after_timeout >= RETURNS_AFTER_TIMEOUT * namesakes || all >= RETURNS * namesakes;
             if is_frequent && now.ms_since(left.at) <= quiet_ms {
-                let times = format!("{all} times within {}", duration(window_ms));
+                let times = format!("{all} times within {}", rough_duration(window_ms));
                 let message =
                     format!("keeps rebalancing: a member has come back {times}, and the last time it {}", left.reason);
                 return finding(Kind::Rebalancing, message, Some(client));
@@ -105,7 +105,7 @@ impl Rebalances {
             && rounds >= RESTLESS_ROUNDS
             && last.ms_since(first) >= window_ms / 2
         {
-            let message = format!("keeps rebalancing: it has had no rest for {}", duration(last.ms_since(first)));
+            let message = format!("keeps rebalancing: it has had no rest for {}", rough_duration(last.ms_since(first)));
             return finding(Kind::Rebalancing, message, None);
         }
         for (client, visits) in &self.clients {
@@ -113,7 +113,7 @@ impl Rebalances {
                 && left.is_poll_timeout
                 && (visits.is_away || now.ms_since(left.at) <= stall_ms)
             {
-                let ago = duration(now.ms_since(left.at));
+                let ago = rough_duration(now.ms_since(left.at));
                 let message = format!("lost a member {ago} ago that did not poll within max.poll.interval.ms");
                 return finding(Kind::PollTimeout, message, Some(client));
             }
@@ -130,10 +130,10 @@ impl Rebalances {
         }
     }
 
-    fn note(&mut self, event: &GroupEvent) {
+    fn note(&mut self, Entry { event, movement }: &Entry) {
         let at = event.timestamp;
         self.last_event = self.last_event.max(at);
-        let Some(movement) = Movement::of(event) else { return };
+        let Some(movement) = *movement else { return };
         let client = Client::new(&event.client_id, &event.client_host);
         if self.clients.len() >= MAX_CLIENTS && !self.clients.contains_key(&client) {
             let least = self.clients.iter().min_by_key(|(_, visits)| (visits.returns.len(), visits.latest()));

@@ -1,9 +1,9 @@
 use model::{PartitionIndex, TopicName};
 
 use super::*;
-use crate::history::{SESSION_EXPIRED, event};
+use crate::Offsets;
+use crate::history::{JOINED, LEFT, Reason, SESSION_EXPIRED, event};
 use crate::records::{OffsetCommitKey, OffsetCommitValue};
-use crate::{GroupEvent, Offsets};
 
 const ROUND_MS: i64 = 10_000;
 const STALL_MS: i64 = 30_000;
@@ -70,9 +70,10 @@ impl Scene {
         rounds.iter().map(|rounds| self.pause(*rounds)).collect()
     }
 
-    fn happens(&mut self, after_ms: i64, reason: &str) {
-        let timestamp = self.now.plus_ms(after_ms);
-        self.group.events.push(GroupEvent { timestamp, ..event(["member", "app", "/10.0.0.1"], reason) });
+    fn happens(&mut self, after_ms: i64, reason: Reason) {
+        let mut entry = event(["member", "app", "/10.0.0.1"], reason);
+        entry.event.timestamp = self.now.plus_ms(after_ms);
+        self.group.events.push(entry);
     }
 
     fn answer(&self, question: &Question) -> UnreadAnswer {
@@ -179,14 +180,14 @@ fn retention_threatens_only_a_group_that_is_behind() {
 
 #[test]
 fn a_member_that_keeps_coming_back_is_named_until_it_stays() {
-    for (stay_ms, reason, visits) in [(9_000, "left", 4), (1_000, SESSION_EXPIRED, 4), (1_000, "left", 11)] {
+    for (stay_ms, reason, visits) in [(9_000, LEFT, 4), (1_000, SESSION_EXPIRED, 4), (1_000, LEFT, 11)] {
         let mut scene = Scene::new("", 0);
         for visit in 1..=visits {
-            scene.happens(1, "joined");
-            scene.happens(stay_ms, reason);
-            assert_eq!(scene.rounds(1).len(), usize::from(visit == visits), "{reason}: visit {visit}");
+            scene.happens(1, JOINED);
+            scene.happens(stay_ms, reason.clone());
+            assert_eq!(scene.rounds(1).len(), usize::from(visit == visits), "{reason:?}: visit {visit}");
         }
-        assert!(scene.rounds(1)[0].ends_with(&format!("times within 5 min, and the last time it {reason}")));
+        assert!(scene.rounds(1)[0].ends_with(&format!("times within 5 min, and the last time it {}", reason.text)));
         assert!(scene.rounds(3).is_empty());
     }
 }
@@ -196,8 +197,8 @@ fn a_deployment_raises_no_warning_but_endless_rebalances_do() {
     let mut scene = Scene::new("", 0);
     scene.group.members = vec![scene.group.members[0].clone(); 12];
     for _ in 0..12 {
-        scene.happens(9_000, "left");
-        scene.happens(9_001, "joined");
+        scene.happens(9_000, LEFT);
+        scene.happens(9_001, JOINED);
         scene.group.epoch += 2;
         assert!(scene.rounds(1).is_empty());
     }
@@ -212,9 +213,9 @@ fn a_deployment_raises_no_warning_but_endless_rebalances_do() {
 #[test]
 fn a_single_poll_timeout_is_named_if_the_client_reports_it() {
     let mut scene = Scene::new("", 0);
-    scene.happens(5_000, "left: consumer poll timeout has expired.");
+    scene.happens(5_000, LEFT.with_given(Some("consumer poll timeout has expired.")));
     assert_eq!(scene.rounds(6), ["lost a member 55 s ago that did not poll within max.poll.interval.ms"]);
-    scene.happens(1, "joined");
+    scene.happens(1, JOINED);
     assert!(scene.rounds(1).is_empty());
 }
 
