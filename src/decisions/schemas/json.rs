@@ -26,6 +26,14 @@ pub enum Json {
 }
 
 impl Json {
+    /// Parses the data of a record, with the digits of its numbers as they were written.
+    ///
+    /// # Errors
+    /// The text is not JSON, repeats a name in an object, or is nested more than `max_depth` levels deep.
+    pub fn parse_record(text: &str, max_depth: usize) -> crate::Result<Self> {
+        parse(text, Dialect::Record { max_depth }, &crate::Budget::default())
+    }
+
     pub(crate) fn get(&self, key: &str) -> Option<&Json> {
         self.as_object()?.get(key)
     }

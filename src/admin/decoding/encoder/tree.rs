@@ -1,45 +1,19 @@
 //! Reads the JSON of a record, with the digits of its numbers as they were written.
 
-use std::iter::Peekable;
 use std::str::FromStr;
 
-use schemas::{Json, Members};
+use schemas::{Invalid, Json, Members};
 use serde::de::IgnoredAny;
 
 use super::{EncodeError, Encoded};
-use crate::json::tokens;
 use crate::output::{DecodeError, MAX_DEPTH};
 
 pub fn parse(text: &str) -> Encoded<Json> {
+    // Check the syntax with `serde_json`, because its errors name the line and the column.
     serde_json::from_str::<IgnoredAny>(text).map_err(not_json)?;
-    read(&mut tokens(text).filter(|token| !matches!(*token, "," | ":")).peekable(), 0)
-}
-
-/// Reads a value from the tokens of valid JSON.
-fn read<'a>(tokens: &mut Peekable<impl Iterator<Item = &'a str>>, depth: usize) -> Encoded<Json> {
-    Ok(match tokens.next().unwrap_or_default() {
-        "[" | "{" if depth == MAX_DEPTH => return Err(EncodeError::new(DecodeError::TooDeep)),
-        "[" => {
-            let mut items = Vec::new();
-            while tokens.next_if_eq(&"]").is_none() {
-                items.push(read(tokens, depth + 1)?);
-            }
-            Json::Array(items)
-        }
-        "{" => {
-            let mut members = Members::new();
-            while let Some(token) = tokens.next().filter(|token| *token != "}") {
-                let name = serde_json::from_str(token).map_err(not_json)?;
-                if members.insert(name, read(tokens, depth + 1)?).is_some() {
-                    return Err(EncodeError::new(format!("the field {token} is given twice")));
-                }
-            }
-            Json::Object(Box::new(members))
-        }
-        "null" => Json::Null,
-        word @ ("true" | "false") => Json::Bool(word == "true"),
-        token if token.starts_with('"') => Json::String(serde_json::from_str(token).map_err(not_json)?),
-        digits => Json::Number(digits.to_owned()),
+    Json::parse_record(text, MAX_DEPTH).map_err(|error| match error {
+        Invalid::Malformed(reason) => EncodeError::new(reason),
+        Invalid::TooLarge(_) => EncodeError::new(DecodeError::TooDeep),
     })
 }
 

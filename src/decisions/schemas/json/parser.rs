@@ -14,6 +14,9 @@ pub enum Dialect {
     Avro,
     /// Fractions keep their digits.
     JsonSchema,
+    /// The data of a record. Numbers stay as they were written, and an object may not repeat a name. Only the nesting
+    /// is limited, because the caller limits the size.
+    Record { max_depth: usize },
 }
 
 pub fn parse(text: &str, dialect: Dialect, budget: &Budget) -> Result<Json> {
@@ -65,12 +68,21 @@ impl Parser<'_> {
         if self.token(token) { Ok(()) } else { Err(self.expected(&format!("'{token}'"))) }
     }
 
+    fn is_record(&self) -> bool {
+        matches!(self.dialect, Dialect::Record { .. })
+    }
+
+    fn count_node(&self) -> Result<()> {
+        if self.is_record() { Ok(()) } else { self.budget.node() }
+    }
+
     fn value(&mut self, depth: usize) -> Result<Json> {
-        self.budget.node()?;
+        self.count_node()?;
+        let max_depth = if let Dialect::Record { max_depth } = self.dialect { max_depth } else { MAX_DEPTH };
         if self.token("{") {
-            self.object(deeper(depth, MAX_DEPTH)?)
+            self.object(deeper(depth, max_depth)?)
         } else if self.take("[") {
-            self.array(deeper(depth, MAX_DEPTH)?)
+            self.array(deeper(depth, max_depth)?)
         } else if self.rest.starts_with('"') {
             self.string().map(Json::String)
         } else if self.take("null") {
@@ -85,13 +97,16 @@ impl Parser<'_> {
     }
 
     fn object(&mut self, depth: usize) -> Result<Json> {
-        self.budget.node()?;
+        self.count_node()?;
         let mut members = Box::<Members>::default();
         while !self.token("}") {
             if !members.is_empty() {
                 self.expect(",")?;
             }
             let key = self.string()?;
+            if self.is_record() && members.contains_key(&key) {
+                return Err(malformed!("the field {key:?} is given twice"));
+            }
             self.expect(":")?;
             members.insert(key, self.value(depth)?);
         }
@@ -165,6 +180,9 @@ impl Parser<'_> {
             self.digits()?;
         }
         let text = &start[..start.len() - self.rest.len()];
+        if self.is_record() {
+            return Some(Json::Number(text.to_owned()));
+        }
         if self.dialect == Dialect::Avro && text.contains(['.', 'e', 'E']) {
             return text.parse().ok().map(numbers::double);
         }
