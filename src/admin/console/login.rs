@@ -28,7 +28,7 @@ pub struct Sessions {
 
 impl Sessions {
     pub fn new() -> Self {
-        Self { cookie: format!("ottla-{}", hexadecimal(&host::random::bytes::<4>())), open: Mutex::default() }
+        Self { cookie: format!("ottla-{}", hex::encode(host::random::bytes::<4>())), open: Mutex::default() }
     }
 
     /// Returns the login of the request's session.
@@ -48,7 +48,7 @@ impl Sessions {
             let oldest = candidates.min_by_key(|(_, (start, _))| *start).map(|(secret, _)| secret.clone());
             open.retain(|secret, _| Some(secret) != oldest.as_ref());
         }
-        let secret = hexadecimal(&host::random::bytes::<32>());
+        let secret = hex::encode(host::random::bytes::<32>());
         open.insert(secret.clone(), (monotonic(), login));
         secret
     }
@@ -58,10 +58,6 @@ impl Sessions {
             self.open.lock().remove(secret);
         }
     }
-}
-
-fn hexadecimal(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Returns the login form in place of the requested page. If users log in through a proxy, returns a page that says why

@@ -22,8 +22,8 @@ pub fn unescape(text: &str) -> Result<Bytes, String> {
             [b'0', ..] => (0, 1),
             [b'\\', ..] => (b'\\', 1),
             [b'x', high, low, ..] => {
-                let digit = |byte: &u8| char::from(*byte).to_digit(16).ok_or("two hexadecimal digits must follow \\x");
-                ((digit(high)? * 16 + digit(low)?) as u8, 3)
+                let byte = hex::decode([*high, *low]).map_err(|_| "two hexadecimal digits must follow \\x")?;
+                (byte[0], 3)
             }
             _ => return Err(format!("{text} has an unknown escape sequence")),
         };
@@ -35,8 +35,12 @@ pub fn unescape(text: &str) -> Result<Bytes, String> {
 
 /// Quotes a word for a POSIX shell, if it needs quotes.
 pub fn shell_word(word: &str) -> String {
+    // The library would also quote `a:9092,b:9092` and `key=value`, which scripts read from our output as they are.
     let is_plain = !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_.,:/=@+".contains(c));
-    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
+    if is_plain {
+        return word.to_owned();
+    }
+    shlex::Quoter::new().allow_nul(true).quote(word).unwrap_or_default().into_owned()
 }
 
 #[cfg(test)]
@@ -49,5 +53,11 @@ mod tests {
         assert!(unescape(r"\q").is_err());
         assert!(unescape(r"\x1").is_err());
         assert!(unescape("\\").is_err());
+    }
+
+    #[test]
+    fn only_words_that_a_shell_would_change_are_quoted() {
+        let quoted = ["--to=a:1,b:2", "", "a b", "$(a)", "it's"].map(shell_word);
+        assert_eq!(quoted, ["--to=a:1,b:2", "''", "'a b'", "'$(a)'", r#""it's""#]);
     }
 }

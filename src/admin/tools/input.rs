@@ -3,6 +3,8 @@
 use std::io::{self, Read};
 use std::path::Path;
 
+use encoding_rs::{Encoding, UTF_8};
+
 use crate::error::ToolError;
 use crate::report::note;
 
@@ -22,64 +24,56 @@ pub fn open(path: &Path) -> Result<Box<dyn Read + Send>, ToolError> {
     Ok(Box::new(std::fs::File::open(path).map_err(|error| ToolError::file(path, error))?))
 }
 
-/// Returns the start of a file without its byte-order mark.
+/// Returns the start of a file without its byte-order mark. This is for files that are not decoded as Unicode.
 ///
 /// # Errors
-/// The file is in UTF-16, with or without a mark.
+/// The mark is that of UTF-16.
 pub fn without_mark<'a>(path: &Path, bytes: &'a [u8]) -> Result<&'a [u8], ToolError> {
-    let Some(encoding) = wide_encoding(bytes) else { return Ok(bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes)) };
-    let remedy = format!("save it as UTF-8, or convert it with `iconv -f {encoding} -t UTF-8`");
-    Err(ToolError::file(path, format!("the file is in {encoding}: {remedy}")))
+    match Encoding::for_bom(bytes) {
+        None => Ok(bytes),
+        Some((encoding, length)) if encoding == UTF_8 => Ok(&bytes[length..]),
+        Some(_) => {
+            let remedy = "save it as UTF-8, or convert it with `iconv -f UTF-16 -t UTF-8`";
+            Err(ToolError::file(path, format!("the file is in UTF-16: {remedy}")))
+        }
+    }
 }
 
-/// Recognizes UTF-16 and UTF-32, and returns the name that `iconv` has for the encoding.
-fn wide_encoding(bytes: &[u8]) -> Option<&'static str> {
-    let has_ascii_units = |decode: fn([u8; 2]) -> u16| {
-        let mut units = bytes.as_chunks().0.iter().take(8).map(|pair| decode(*pair));
-        bytes.len() >= 6 && units.all(|unit| matches!(unit, 0x09 | 0x0a | 0x0d | 0x20..0x7f))
-    };
-    Some(match bytes {
-        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => "UTF-32",
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => "UTF-16",
-        _ if has_ascii_units(u16::from_le_bytes) => "UTF-16LE",
-        _ if has_ascii_units(u16::from_be_bytes) => "UTF-16BE",
-        _ => return None,
-    })
-}
-
-/// Reads a UTF-8 text, without its byte-order mark, and with `\n` for every kind of line end.
+/// Reads a text, and [decodes](decode) it.
 ///
 /// # Errors
-/// The file cannot be read, or is not UTF-8.
+/// The file cannot be read, or is malformed.
 pub fn text(path: &Path) -> Result<String, ToolError> {
     text_within(path, MAX_BYTES)
 }
 
 /// Works like [`text`], for a file of at most `max_bytes`.
 pub fn text_within(path: &Path, max_bytes: u64) -> Result<String, ToolError> {
-    utf8_text(path, &bytes(path, max_bytes)?)
+    decode(path, &bytes(path, max_bytes)?)
 }
 
-/// Works like [`text_within`], but also accepts UTF-16, which PowerShell writes when a command's output is redirected.
-pub fn unicode_text(path: &Path, max_bytes: u64) -> Result<String, ToolError> {
-    let bytes = bytes(path, max_bytes)?;
-    if !wide_encoding(&bytes).is_some_and(|name| name.starts_with("UTF-16")) {
-        return utf8_text(path, &bytes);
+/// Decodes UTF-8, or UTF-16 if a byte-order mark says so. The text has no mark, and `\n` for every kind of line end.
+pub fn decode(path: &Path, bytes: &[u8]) -> Result<String, ToolError> {
+    let (text, encoding, is_malformed) = UTF_8.decode(bytes);
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    if is_malformed {
+        let line = line_of(char::REPLACEMENT_CHARACTER, &text).unwrap_or(1);
+        let reason = format!("line {line}: the file is not in {}: save it as UTF-8", encoding.name());
+        return Err(ToolError::file(path, reason));
     }
-    let unit = if matches!(bytes[0], 0 | 0xfe) { u16::from_be_bytes } else { u16::from_le_bytes };
-    let (pairs, rest) = bytes.as_chunks();
-    match char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<String, _>>() {
-        Ok(text) if rest.is_empty() => utf8_text(path, text.as_bytes()),
-        _ => Err(ToolError::file(path, "the file is not valid UTF-16: save it as UTF-8")),
-    }
+    refuse_nul(path, text)
 }
 
-fn utf8_text(path: &Path, bytes: &[u8]) -> Result<String, ToolError> {
-    let text = String::from_utf8(without_mark(path, bytes)?.to_vec()).map_err(|error| {
-        let line = error.as_bytes()[..error.utf8_error().valid_up_to()].split(|byte| *byte == b'\n').count();
-        ToolError::file(path, format!("line {line}: the file is not in UTF-8: save it as UTF-8"))
-    })?;
-    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
+/// Fails if a text has a NUL character. A YAML parser would take it for the end of the file, and in a properties file
+/// it would hide a key. UTF-16 without a mark is full of them.
+fn refuse_nul(path: &Path, text: String) -> Result<String, ToolError> {
+    let Some(line) = line_of('\0', &text) else { return Ok(text) };
+    Err(ToolError::file(path, format!("line {line}: the file has a NUL character: save it as plain text in UTF-8")))
+}
+
+/// Returns the number of the first line that has a character.
+fn line_of(character: char, text: &str) -> Option<usize> {
+    text.lines().position(|line| line.contains(character)).map(|index| index + 1)
 }
 
 /// Reads a properties file, as Java does.
@@ -87,7 +81,7 @@ fn utf8_text(path: &Path, bytes: &[u8]) -> Result<String, ToolError> {
 /// # Errors
 /// The file cannot be read, or has an invalid escape.
 pub fn properties(path: &Path) -> Result<Vec<(String, String)>, ToolError> {
-    let text = decode_properties(path, without_mark(path, &bytes(path, MAX_BYTES)?)?);
+    let text = decode_properties(path, &bytes(path, MAX_BYTES)?)?;
     config::parse_properties(&text).map_err(|error| ToolError::file(path, error))
 }
 
@@ -100,7 +94,7 @@ pub fn properties(path: &Path) -> Result<Vec<(String, String)>, ToolError> {
 /// # Errors
 /// The file is in UTF-16, or a byte-order mark hides a setting.
 pub fn server_properties(path: &Path, bytes: &[u8]) -> Result<String, ToolError> {
-    let text = decode_properties(path, without_mark(path, bytes)?);
+    let text = decode_properties(path, bytes)?;
     let mark = config::decode_properties(BYTE_ORDER_MARK);
     // Look at all lines, because a file that was joined from several may have a mark anywhere.
     for (at, line) in config::decode_properties(bytes).replace("\r\n", "\n").split(['\r', '\n']).enumerate() {
@@ -122,13 +116,14 @@ pub fn server_properties(path: &Path, bytes: &[u8]) -> Result<String, ToolError>
 }
 
 /// Decodes ISO 8859-1, so that a file means the same as it does to Java. Warns if a setting is evidently in UTF-8.
-fn decode_properties(path: &Path, bytes: &[u8]) -> String {
+fn decode_properties(path: &Path, bytes: &[u8]) -> Result<String, ToolError> {
+    let bytes = without_mark(path, bytes)?;
     let is_garbled = |line: &str| !line.is_ascii() && !line.trim_ascii_start().starts_with(['#', '!']);
     if let Some(at) = str::from_utf8(bytes).unwrap_or_default().lines().position(is_garbled) {
         let remedy = r"write what is not ASCII as an escape, such as \u00e9";
         note(format!("warning: {}: line {} is in UTF-8, but is read as ISO 8859-1: {remedy}", path.display(), at + 1));
     }
-    config::decode_properties(bytes)
+    refuse_nul(path, config::decode_properties(bytes))
 }
 
 fn bytes(path: &Path, max_bytes: u64) -> Result<Vec<u8>, ToolError> {
@@ -138,4 +133,25 @@ fn bytes(path: &Path, max_bytes: u64) -> Result<Vec<u8>, ToolError> {
         return Err(ToolError::file(path, format!("the file is larger than {} MiB", max_bytes >> 20)));
     }
     Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mark_selects_the_encoding_and_malformed_bytes_are_refused() {
+        let decoded = |bytes: &[u8]| decode(Path::new("f"), bytes).map_err(|error| error.to_string());
+        for bytes in [&b"\xc3\xa9\r\n"[..], b"\xef\xbb\xbf\xc3\xa9\r", b"\xff\xfe\xe9\0\n\0", b"\xfe\xff\0\xe9\0\n"] {
+            assert_eq!(decoded(bytes).unwrap(), "é\n");
+        }
+        for (bytes, reason) in [
+            (&b"a\n\xe9\n"[..], "line 2: the file is not in UTF-8"),
+            (b"\xff\xfea\0\n", "line 1: the file is not in UTF-16LE"),
+            (b"a\0\n\0", "line 1: the file has a NUL"),
+            (b"\xff\xfe\0\0a\0\0\0", "line 1: the file has a NUL"),
+        ] {
+            assert!(decoded(bytes).unwrap_err().contains(reason), "{bytes:?}");
+        }
+    }
 }

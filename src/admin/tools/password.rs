@@ -69,8 +69,10 @@ async fn line() -> Result<String, ToolError> {
         io::stdin().lock().read_until(b'\n', &mut line).map(|_| line)
     });
     let line = read.await.map_err(io::Error::other).flatten().map_err(unreadable)?;
-    let line = io::read_to_string(crate::input::without_mark("stdin".as_ref(), &line)?).map_err(unreadable)?;
-    Ok(line.split(['\r', '\n']).next().unwrap_or_default().to_owned())
+    // Refuse UTF-16, because the read may have ended in the middle of one of its characters.
+    let line = crate::input::without_mark("stdin".as_ref(), &line)?;
+    let line = crate::input::decode("stdin".as_ref(), line)?;
+    Ok(line.lines().next().unwrap_or_default().to_owned())
 }
 
 fn unreadable(error: io::Error) -> ToolError {

@@ -75,8 +75,7 @@ fn attribute(attribute: &AttributeTypeAndValue) -> Option<String> {
     match name.zip(text(attribute)) {
         Some((name, text)) => Some(format!("{name}={}", escape(&text))),
         None => {
-            let value = attribute.value.to_der().ok()?;
-            let hex: String = value.iter().map(|byte| format!("{byte:02x}")).collect();
+            let hex = hex::encode(attribute.value.to_der().ok()?);
             Some(format!("{}=#{hex}", name.unwrap_or(&oid)))
         }
     }

@@ -31,15 +31,16 @@ fn command_end(text: &str) -> Option<usize> {
     if !COMMANDS.iter().any(|start| text.starts_with(start)) {
         return None;
     }
-    let mut is_quoted = false;
+    let mut open_quote = None;
     let mut characters = text.char_indices();
     while let Some((at, character)) = characters.next() {
         match character {
-            '\'' => is_quoted = !is_quoted,
-            '\\' if !is_quoted => {
+            '\'' | '"' if open_quote.is_none() => open_quote = Some(character),
+            _ if open_quote == Some(character) => open_quote = None,
+            '\\' if open_quote != Some('\'') => {
                 characters.next();
             }
-            '`' if !is_quoted => return Some(at),
+            '`' if open_quote.is_none() => return Some(at),
             _ => {}
         }
     }
@@ -55,6 +56,7 @@ mod tests {
         for (message, expected) in [
             ("run `ottla a`, or add `--b`.", "run [ottla a], or add [--b]."),
             (r"`ottla group delete 'a'\''`<b>'` ends it", r"[ottla group delete 'a'\''`&lt;b&gt;'] ends it"),
+            (r#"`ottla group delete "a'\""'`'` ends it"#, r"[ottla group delete &quot;a'\&quot;&quot;'`'] ends it"),
             ("`<ü>` and ` are stuck: `ottla a`", "`&lt;ü&gt;` and ` are stuck: [ottla a]"),
             ("cut off: `ottla a", "cut off: `ottla a"),
         ] {

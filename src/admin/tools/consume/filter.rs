@@ -6,6 +6,7 @@ use std::convert::Infallible;
 use std::str::FromStr;
 
 use decoding::{Decoded, Detail, Field, Stored};
+use hex::FromHex as _;
 use memchr::memmem::Finder;
 use model::batch::{Header, Record};
 
@@ -102,7 +103,7 @@ impl FromStr for Term {
     type Err = Infallible;
 
     fn from_str(text: &str) -> Result<Self, Infallible> {
-        let byte = |pair: &str| u8::from_str_radix(pair, 16).ok().filter(|_| pair.len() == 2);
+        let byte = |pair: &str| <[u8; 1]>::from_hex(pair).ok().map(|[byte]| byte);
         Ok(Self {
             text: text.to_owned(),
             finder: Box::new(Finder::new(text).into_owned()),

@@ -1,6 +1,8 @@
 //! `ottla schema diff`.
 
 use serde::Serialize;
+use similar::ChangeTag;
+use similar::algorithms::{Capture, Replace, myers};
 
 use super::client::RegistryClient;
 use super::version::{SchemaVersion, number};
@@ -9,9 +11,6 @@ use crate::report::{Report, lines};
 
 /// The number of unchanged lines that are shown around a change.
 const CONTEXT: usize = 5;
-/// The maximum number of pairs of lines that are compared. Beyond it, everything from the first to the last changed
-/// line is shown as replaced.
-const MAX_PAIRS: usize = 4 << 20;
 
 /// The options of `ottla schema diff`.
 #[derive(Debug, clap::Args)]
@@ -72,15 +71,7 @@ impl std::fmt::Display for DiffLine {
 impl SchemaDiff {
     /// Compares two versions.
     pub fn new(old: &SchemaVersion, new: &SchemaVersion) -> Self {
-        let texts = [old, new].map(compared_text);
-        let all = compare(&Vec::from_iter(texts[0].lines()), &Vec::from_iter(texts[1].lines()));
-        let is_shown = |at: &usize| {
-            let around = &all[at.saturating_sub(CONTEXT)..all.len().min(at + CONTEXT + 1)];
-            around.iter().any(|(change, _)| *change != LineChange::Kept)
-        };
-        let shown = Vec::from_iter((0..all.len()).filter(is_shown));
-        let line = |at: &usize| DiffLine { change: all[*at].0, text: all[*at].1.to_owned() };
-        let hunks = shown.chunk_by(|a, b| a + 1 == *b).map(|run| run.iter().map(line).collect()).collect();
+        let hunks = compare(&compared_text(old), &compared_text(new));
         Self { subject: new.subject.clone(), from: old.version, to: new.version, hunks }
     }
 }
@@ -92,40 +83,26 @@ fn compared_text(version: &SchemaVersion) -> String {
     text + &version.text()
 }
 
-/// Returns the lines of both texts, of which a longest common subsequence is kept.
-fn compare<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<(LineChange, &'a str)> {
-    let start = old.iter().zip(new).take_while(|(a, b)| a == b).count();
-    let end = old[start..].iter().rev().zip(new[start..].iter().rev()).take_while(|(a, b)| a == b).count();
-    let (head, tail) = (&old[..start], &old[old.len() - end..]);
-    let (old, new) = (&old[start..old.len() - end], &new[start..new.len() - end]);
-    let mut all = Vec::from_iter(head.iter().map(|line| (LineChange::Kept, *line)));
-    let (mut i, mut j) = (0, 0);
-    if old.len().saturating_mul(new.len()) <= MAX_PAIRS {
-        // `common[i][j]` is the length of the longest common subsequence of `old[i..]` and `new[j..]`.
-        let mut common = vec![vec![0u16; new.len() + 1]; old.len() + 1];
-        for i in (0..old.len()).rev() {
-            for j in (0..new.len()).rev() {
-                common[i][j] =
-                    if old[i] == new[j] { common[i + 1][j + 1] + 1 } else { common[i + 1][j].max(common[i][j + 1]) };
-            }
-        }
-        while i < old.len() && j < new.len() {
-            let (change, line) = if old[i] == new[j] {
-                (LineChange::Kept, old[i])
-            } else if common[i + 1][j] >= common[i][j + 1] {
-                (LineChange::Removed, old[i])
-            } else {
-                (LineChange::Added, new[j])
+/// Returns the runs of changed lines, each with the lines around it.
+fn compare(old: &str, new: &str) -> Vec<Vec<DiffLine>> {
+    let (old, new) = (Vec::from_iter(old.lines()), Vec::from_iter(new.lines()));
+    // Name the algorithm's own function, so that the library's other algorithms are not compiled.
+    let mut steps = Replace::new(Capture::new());
+    let Ok(()) = myers::diff(&mut steps, &old, 0..old.len(), &new, 0..new.len());
+    let mut hunks = Vec::new();
+    for run in similar::group_diff_ops(steps.into_inner().into_ops(), CONTEXT) {
+        let mut hunk = Vec::new();
+        for line in run.iter().flat_map(|step| step.iter_changes(&old, &new)) {
+            let change = match line.tag() {
+                ChangeTag::Equal => LineChange::Kept,
+                ChangeTag::Delete => LineChange::Removed,
+                ChangeTag::Insert => LineChange::Added,
             };
-            all.push((change, line));
-            i += usize::from(change != LineChange::Added);
-            j += usize::from(change != LineChange::Removed);
+            hunk.push(DiffLine { change, text: line.value().to_owned() });
         }
+        hunks.push(hunk);
     }
-    for (change, rest) in [(LineChange::Removed, &old[i..]), (LineChange::Added, &new[j..]), (LineChange::Kept, tail)] {
-        all.extend(rest.iter().map(|line| (change, *line)));
-    }
-    all
+    hunks
 }
 
 pub async fn run(registry: &RegistryClient, args: &DiffArgs) -> Result<Report, ToolError> {
@@ -143,19 +120,14 @@ pub async fn run(registry: &RegistryClient, args: &DiffArgs) -> Result<Report, T
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
-
     use super::*;
 
-    proptest! {
-        #![proptest_config(seed::cases(128))]
-
-        #[test]
-        fn both_texts_can_be_read_from_their_comparison(old in "[ab ]{0,20}", new in "[ab ]{0,20}") {
-            let (old, new) = (Vec::from_iter(old.split(' ')), Vec::from_iter(new.split(' ')));
-            let all = compare(&old, &new);
-            let without = |change| Vec::from_iter(all.iter().filter(|line| line.0 != change).map(|line| line.1));
-            prop_assert_eq!((without(LineChange::Added), without(LineChange::Removed)), (old, new));
-        }
+    #[test]
+    fn distant_changes_are_separate_hunks_with_the_lines_around_them() {
+        let old = lines(1..=20);
+        let new = old.replace("\n2\n", "\ntwo\n") + "21\n";
+        let hunks = Vec::from_iter(compare(&old, &new).iter().map(|hunk| lines(hunk).replace('\n', ",")));
+        assert_eq!(hunks, [" 1,-2,+two, 3, 4, 5, 6, 7,", " 16, 17, 18, 19, 20,+21,"]);
+        assert!(compare(&old, &old).is_empty());
     }
 }

@@ -29,7 +29,7 @@ pub struct ImportArgs {
 }
 
 pub async fn run(registry: &RegistryClient, args: &ImportArgs) -> Result<Report, ToolError> {
-    let file: ExportedSchemas = serde_json::from_str(&input::unicode_text(&args.file, input::MAX_BYTES)?)
+    let file: ExportedSchemas = serde_json::from_str(&input::text(&args.file)?)
         .map_err(|error| ToolError::file(&args.file, format!("it is not an export of schemas: {error}")))?;
     let plan = Plan::new(registry, &file).await.map_err(|error| error.context("nothing was imported"))?;
     let mut changes = Changes::new(args.dry_run);

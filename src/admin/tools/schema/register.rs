@@ -109,7 +109,7 @@ impl SchemaType {
 impl FileArgs {
     /// Returns the body of a request with the schema.
     async fn content(&self, registry: &RegistryClient) -> Result<Value, ToolError> {
-        let text = input::unicode_text(&self.file, MAX_FILE_BYTES)?;
+        let text = input::text_within(&self.file, MAX_FILE_BYTES)?;
         // A registry would take an empty schema to mean the latest version.
         if text.trim().is_empty() {
             return Err(ToolError::file(&self.file, "the file is empty"));

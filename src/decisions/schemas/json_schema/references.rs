@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ptr;
 use std::rc::Rc;
 
-use super::uri::{join, percent_decode, split_fragment};
+use super::uri::{join, split_fragment};
 use crate::Result;
 use crate::json::Json;
 use crate::limits::Budget;
@@ -108,7 +108,7 @@ impl<'a> References<'a> {
             self.budget.spend(scope.base.len())?;
             [&*scope.base, ""].map(|base| self.resources.get(&join(base, uri)).copied())
         };
-        let fragment = percent_decode(fragment);
+        let fragment = percent_encoding::percent_decode_str(fragment).decode_utf8_lossy().into_owned();
         let anchor = |resource: &Json| self.anchors.get(&(ptr::from_ref(resource), fragment.clone())).copied();
         Ok(candidates.into_iter().flatten().find_map(|json| pointer(json, &fragment).or_else(|| anchor(json))))
     }

@@ -28,17 +28,3 @@ pub fn join(base: &str, uri: &str) -> String {
     }
     format!("{host}/{}{}", segments.join("/"), if uri.ends_with('/') { "/" } else { "" })
 }
-
-pub fn percent_decode(text: &str) -> String {
-    let mut parts = text.split('%');
-    let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
-    for part in parts {
-        let (byte, rest) = match part.get(..2).map(|digits| u8::from_str_radix(digits, 16)) {
-            Some(Ok(byte)) => (byte, &part[2..]),
-            _ => (b'%', part),
-        };
-        bytes.push(byte);
-        bytes.extend(rest.bytes());
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
-}

@@ -32,9 +32,5 @@ pub(super) fn command(node: &NodeConfig, from: &Path, to: &Found) -> String {
 
 /// Returns a path as one word for a shell.
 pub fn quoted(path: &Path) -> String {
-    let text = path.display().to_string();
-    if text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c)) {
-        return text;
-    }
-    format!("'{}'", text.replace('\'', r"'\''"))
+    shlex::try_quote(&path.to_string_lossy()).unwrap_or_default().into_owned()
 }
