@@ -25,6 +25,8 @@ pub fn answer(request: &TaggedFields, response: &mut TaggedFields) {
         let troubles = if is_warning { &mut told.warnings } else { &mut told.troubles };
         troubles.extend(of_kind.iter().take(OF_A_KIND).map(|failure| NodeTrouble {
             what: format!("{} {:.500}", failure.kind.what(), failure.subject).trim_end().to_owned(),
+            kind: failure.kind.name().to_owned(),
+            subject: format!("{:.500}", failure.subject),
             cause: failure.cause.clone(),
             advice: failure.kind.advice().to_owned(),
             is_outage: failure.kind.is_outage(),

@@ -64,8 +64,7 @@ pub fn log_dirs(id: i32, response: &DescribeLogDirsResponse, max_usage: u8) -> V
     for dir in &response.results {
         let path = &*dir.log_dir;
         // An unformatted directory needs no repair. The broker itself reports it, with the remedy.
-        let as_missing = format!("{} {path}", Trouble::MissingDirectory.what());
-        if reported.troubles.iter().any(|trouble| trouble.what.trim_end_matches(" and others") == as_missing) {
+        if reported.troubles.iter().any(|it| it.kind == Trouble::MissingDirectory.name() && it.subject == path) {
             continue;
         }
         if dir.error_code != 0 {
@@ -104,7 +103,8 @@ mod tests {
 
         let offline =
             |path: &'static str| DescribeLogDirsResult::default().with_log_dir(path.into()).with_error_code(56);
-        let missing = own_fields::NodeTrouble { what: "lacks the log directory /b".to_owned(), ..Default::default() };
+        let (kind, subject) = ("missing_directory".to_owned(), "/b".to_owned());
+        let missing = own_fields::NodeTrouble { kind, subject, ..Default::default() };
         let response = DescribeLogDirsResponse::default()
             .with_results(vec![offline("/a"), offline("/b")])
             .with_unknown_tagged_fields(own_fields::with(&NodeTroubles {
