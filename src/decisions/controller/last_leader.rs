@@ -13,6 +13,7 @@ use metadata::{Image, Partition};
 use model::{InternalTopic, NodeId, TopicId};
 
 use crate::default_min_isr::has_automatic_minimum;
+use crate::partition_change::is_replica_online;
 use crate::sessions::BrokerSessions;
 
 /// Returns the last leader, if no other eligible replica may be elected cleanly in its place. The ISR must be empty,
@@ -28,6 +29,10 @@ pub(crate) fn awaited<'a>(
     // are left to the comparison of logs.
     let eligible = elr.iter().find(|id| **id == last)?;
     if elr.len() == 1 {
+        return None;
+    }
+    // A broker that has been unregistered, or has lost the replica's directory, will not lead again with those records.
+    if !is_replica_online(image, partition, last) {
         return None;
     }
     // An active leader has just crashed or lost its disk. That may lose acks=1 records with any ISR, and clients must go

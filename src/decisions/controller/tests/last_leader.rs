@@ -91,6 +91,22 @@ fn an_operator_can_end_the_wait() {
 }
 
 #[test]
+fn a_leader_that_returns_without_its_directory_is_not_awaited() {
+    let script = &mut after_all_have_stopped_and_two_have_returned();
+    restart(script, 1, 77, true);
+    send_heartbeat(script, 1);
+    assert_eq!(leader(script, "t"), 2);
+}
+
+#[test]
+fn an_unregistered_leader_is_not_awaited() {
+    let script = &mut after_all_have_stopped_and_two_have_returned();
+    send(script, "", Event::UnregisterBroker(NodeId(1)));
+    compare_logs(script);
+    assert_eq!(leader(script, "t"), 2);
+}
+
+#[test]
 fn a_leader_that_stopped_without_a_quorum_is_awaited() {
     let script = &mut with_a_lone_leader();
     fail_over(script, "", &[]);
