@@ -26,8 +26,6 @@ const ANY: i8 = 1;
 const CHUNK: usize = 1_000;
 /// The maximum number of ACLs that a description of the mirror names.
 const MAX_DESCRIBED: usize = 50;
-/// The prefix of the problem that a mirror reports if it cannot copy the ACLs.
-pub const PROBLEM: &str = "ACLs: ";
 
 pub async fn all_of(cluster: &mut Cluster) -> Result<Vec<AclCreation>> {
     let request = DescribeAclsRequest::default()

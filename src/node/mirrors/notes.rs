@@ -19,6 +19,8 @@ pub struct OfMirror {
     pub partitions: Mutex<BTreeMap<TopicIdPartition, OfPartition>>,
     /// What has failed in the steward's last round.
     pub problems: Mutex<Vec<Notice>>,
+    /// Why the steward's last attempt to copy the ACLs has failed.
+    pub acl_problem: Mutex<Option<Notice>>,
     /// The differences from the source that the steward has left as they are.
     pub warnings: Mutex<Vec<Notice>>,
     /// This broker's replicas that have been compared with the source, each with the offset up to which it was

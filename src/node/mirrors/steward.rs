@@ -13,7 +13,7 @@ use sorting::Collect as _;
 
 use crate::groups::{Ends, Pass, Purpose};
 use crate::source::Listing;
-use crate::{Mirror, RETRY_PAUSE, Result, acls};
+use crate::{Mirror, RETRY_PAUSE, Result};
 
 /// Configs and ACLs are compared once in this many rounds. Such a round is called *thorough*. The round after a problem
 /// or a change is thorough too.
@@ -50,6 +50,7 @@ pub async fn run(mirror: Mirror) {
         if !has_work || !mirror.all.is_steward() {
             (steward, trouble) = Default::default();
             mirror.notes.problems.lock().clear();
+            *mirror.notes.acl_problem.lock() = None;
             mirror.notes.warnings.lock().clear();
             mirror.all.until_newer(&published).await;
             continue;
@@ -94,8 +95,13 @@ impl Steward {
                 Ok(differences) => {
                     self.acl_warnings = differences.first_uncopied();
                     self.new_topics.clear();
+                    *mirror.notes.acl_problem.lock() = None;
                 }
-                Err(error) => self.problems.push(Notice::general(format!("{}{error}", acls::PROBLEM))),
+                Err(error) => {
+                    let problem = Notice::general(format!("ACLs: {error}"));
+                    *mirror.notes.acl_problem.lock() = Some(problem.clone());
+                    self.problems.push(problem);
+                }
             }
         }
         let copying = mirror.notes.copying_offsets.lock().await;

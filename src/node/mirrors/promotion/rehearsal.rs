@@ -12,7 +12,7 @@ use sorting::Collect as _;
 
 use super::{copy_of, shortened};
 use crate::topics::Survey;
-use crate::{Mirror, Result, acls};
+use crate::{Mirror, Result};
 
 /// The number of topics in one request to the controller.
 const CHUNK: usize = 200;
@@ -59,11 +59,11 @@ impl Mirror {
     /// offsets and ACLs (the steward).
     pub(super) fn refused_writes(&self, uncommitted: &BTreeSet<String>, lacks_acls: bool) -> Vec<Notice> {
         let mut problems = self.notes.problems.lock().clone();
-        problems.retain(|problem| match &problem.subject {
-            Subject::Group(id) => uncommitted.contains(id),
-            Subject::Mirror => lacks_acls && problem.text.starts_with(acls::PROBLEM),
-            Subject::Topic(_) => false,
-        });
+        problems.retain(|problem| matches!(&problem.subject, Subject::Group(id) if uncommitted.contains(id)));
+        let acl_problem = self.notes.acl_problem.lock().clone();
+        if lacks_acls && let Some(problem) = acl_problem {
+            problems.insert(0, problem);
+        }
         problems
     }
 
