@@ -32,7 +32,7 @@ mod schedule;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::Timestamp;
 use model::batch::Batch;
@@ -99,12 +99,16 @@ impl Fetcher {
             return Vec::new();
         }
         let mut needs = Vec::new();
+        let mut retries = BTreeSet::new();
         for (&key, partition) in &mut self.partitions {
             let ticket = Ticket { key, turn: partition.turn };
             self.effects.extend(partition.report_delay(now).map(|effect| (ticket, effect)));
             needs.extend(partition.need().map(|(lane, need)| (ticket, lane, need)));
+            if partition.is_retry {
+                retries.insert(key);
+            }
         }
-        self.schedule.plan(needs)
+        self.schedule.plan(needs, &retries)
     }
 
     /// Returns true while a job is running.

@@ -153,6 +153,8 @@ pub(super) struct Partition {
     state: State,
     /// Identifies the current [`Partition::step`].
     pub turn: u64,
+    /// True if the copy had diverged when it was last probed.
+    pub is_retry: bool,
     leaders: Leaders,
     position: Position,
     /// Since when the source's broker has led the partition in an older leader epoch than the copy has, without any
@@ -164,7 +166,7 @@ impl Partition {
     pub fn new(leaders: Leaders) -> Self {
         let position = Position { log_end: Offset::NONE, from: Offset::NONE, last_epoch: None };
         let state = State::Resting { until: Timestamp(i64::MIN) };
-        Self { state, turn: 0, leaders, position, outdated_since: None }
+        Self { state, turn: 0, is_retry: false, leaders, position, outdated_since: None }
     }
 
     pub fn on(&mut self, event: Event<'_>, cx: &mut Context<'_>) {
@@ -245,6 +247,7 @@ impl Partition {
             "a copy that skips should claim no leader epoch at its new start"
         );
         self.position = position;
+        self.is_retry = cx.copies.has_diverged(cx.key);
         cx.change = Some(SessionChange::Begin(position));
         cx.effects.push(Effect::Unproven);
         State::Probing

@@ -118,8 +118,8 @@ impl Schedule {
     }
 
     /// Returns a job for each lane and place that is needed, and has none running. A partition that changes its lane
-    /// may thus be in two jobs at once. The first outcome counts.
-    pub fn plan(&mut self, needs: Vec<(Ticket, Lane, Need)>) -> Vec<Job> {
+    /// may thus be in two jobs at once. The first outcome counts. `retries` are the partitions that have diverged.
+    pub fn plan(&mut self, needs: Vec<(Ticket, Lane, Need)>, retries: &BTreeSet<Key>) -> Vec<Job> {
         let mut jobs = Vec::new();
         for lane in [Lane::Urgent, Lane::Background] {
             let (mut on_disk, mut in_tier, mut at_source) = (Vec::new(), Vec::new(), Vec::new());
@@ -136,7 +136,7 @@ impl Schedule {
             in_tier.order_by_key(|(failures, _)| *failures);
             let in_tier = in_tier.into_iter().take(MAX_TIER_SEARCHES).map(|(_, wanted)| wanted);
             jobs.extend(self.search(lane, Place::Tier, in_tier.collect()));
-            jobs.extend(self.read(lane, at_source));
+            jobs.extend(self.read(lane, at_source, retries));
         }
         jobs
     }
@@ -150,7 +150,8 @@ impl Schedule {
     }
 
     /// Plans a read. One large batch can make the source's quota withhold a whole response, so the smallest come first.
-    fn read(&mut self, lane: Lane, mut waiting: Vec<(Ticket, Offset, usize)>) -> Option<Job> {
+    /// Retries come last. They return every ten seconds, and could otherwise use up a throttle for ever.
+    fn read(&mut self, lane: Lane, mut waiting: Vec<(Ticket, Offset, usize)>, retries: &BTreeSet<Key>) -> Option<Job> {
         if self.running.contains(&(lane, Place::Source)) {
             return None;
         }
@@ -159,7 +160,7 @@ impl Schedule {
             self.withheld_since.remove(&lane);
             return None;
         }
-        waiting.order_by_key(|(_, _, bytes)| *bytes);
+        waiting.order_by_key(|(ticket, _, bytes)| (retries.contains(&ticket.key), *bytes));
         waiting.truncate(self.read_limits.get(&lane).copied().unwrap_or(MAX_READ_PARTITIONS));
         let mut wanted = Vec::new();
         let mut total_bytes = 0;

@@ -128,6 +128,17 @@ fn a_restored_source_of_the_same_length_fails_the_copy_until_the_original_return
 }
 
 #[test]
+fn a_failed_partition_is_compared_again_only_after_the_healthy_ones() {
+    let mut world = World::copied(2);
+    world.roll_back();
+    world.write(0, false);
+    world.go_on(|_| false);
+    world.reconnect(world.sources.clone());
+    world.go_on(|work| is_at(work, Place::Source));
+    assert_eq!(world.transcript.lines().last(), Some("[1, 0] Background: read Source"));
+}
+
+#[test]
 fn only_the_partition_whose_last_record_is_in_the_tier_waits_for_the_tier() {
     let mut world = World::copied(2);
     world.roll_back();
