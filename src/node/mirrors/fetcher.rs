@@ -310,8 +310,11 @@ impl Task {
         }
         let cost = Cost::of(&body);
         let answers = self.topics.partitions(body);
+        let with_records = answers.iter().filter(|(_, fetched)| !fetched.records.is_empty());
+        let with_records = Vec::from_iter(with_records.map(|(key, _)| *key));
         self.decide(|machine, inputs| machine.on_fetched(answers, cost.throttle_ms > 0, inputs));
         self.settle().await;
+        let has_copied = with_records.iter().any(|key| self.machine.is_copying(*key));
         if may_be_wrong_node {
             self.disconnect(None);
         }
@@ -319,6 +322,8 @@ impl Task {
         if cost.throttle_ms == 0 {
             *self.heard_at.lock() = heard_at;
         }
-        self.fetch_at = self.job.shared.pace.charge_fetch(cost, heard_at);
+        let pace = &self.job.shared.pace;
+        self.fetch_at =
+            if has_copied { pace.charge_fetch(cost, heard_at) } else { pace.charge_dropped(cost, heard_at) };
     }
 }

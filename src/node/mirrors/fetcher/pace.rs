@@ -70,6 +70,15 @@ impl Pace {
         next_at
     }
 
+    /// As [`Pace::charge`], for a fetch whose records were dropped, as they are before a comparison. The next fetch
+    /// gets them again, so it waits only for the earlier responses. The one after it waits for both.
+    pub fn charge_dropped(&self, cost: Cost, received_at: Instant) -> Instant {
+        let earlier_paid_at = self.free_at.lock().unwrap_or(received_at);
+        let unthrottled_at = received_at.plus_ms(cost.throttle_ms);
+        let paid_at = self.charge(cost, received_at);
+        paid_at.min(earlier_paid_at).max(unthrottled_at)
+    }
+
     /// As [`Pace::charge`], for a reader that leaves most of the rate to a backlog.
     pub fn charge_background(&self, cost: Cost, received_at: Instant) -> Instant {
         let next_at = self.charge(cost, received_at);
@@ -98,5 +107,15 @@ mod tests {
         assert_eq!(pace.charge_background(cost(700), start).ms_since(start), 7_000);
         let later = start.plus_ms(7_000);
         assert_eq!(pace.charge_background(cost(700), later).ms_since(later), 700);
+    }
+
+    #[test]
+    fn dropped_records_are_paid_for_one_fetch_later() {
+        let (pace, start) = (Pace::new(Some(1_000)), host::clock::monotonic());
+        let cost = |bytes| Cost { bytes, throttle_ms: 0 };
+        assert_eq!(pace.charge_dropped(cost(700), start), start);
+        assert_eq!(pace.charge_dropped(cost(0), start), start);
+        assert_eq!(pace.charge_dropped(cost(700), start).ms_since(start), 700);
+        assert_eq!(pace.charge_fetch(cost(700), start).ms_since(start), 2_100);
     }
 }
