@@ -20,7 +20,25 @@ const MAX_PLACES: i64 = 100;
 pub const DURATION_UNITS: [&str; 3] = ["months", "days", "milliseconds"];
 pub const NANOS_PER_SECOND: i64 = 1_000_000_000;
 
-pub fn write(layout: &Layout, bytes: &[u8], out: &mut Output) -> Written {
+/// Returns true if the whole schema is `bytes`, with or without a logical type. Confluent's serializers write such a
+/// value without the length that Avro's encoding puts before bytes.
+pub fn has_no_length(layout: &Layout) -> bool {
+    match &layout.root {
+        Type::Logical(_, underlying) => matches!(**underlying, Type::Bytes),
+        root => matches!(root, Type::Bytes),
+    }
+}
+
+/// Writes a value. Unless `is_whole`, `bytes` may be only its start.
+pub fn write(layout: &Layout, bytes: &[u8], is_whole: bool, out: &mut Output) -> Written {
+    if has_no_length(layout) {
+        return match layout.root {
+            Type::Logical(..) if !is_whole => Err(DecodeError::Truncated),
+            Type::Logical(Logical::Decimal { scale, .. }, _) => decimal(bytes, scale.into(), out),
+            Type::Logical(Logical::BigDecimal, _) => big_decimal(bytes, out),
+            _ => out.characters(bytes.iter().copied().map(char::from), is_whole),
+        };
+    }
     let mut decoder =
         Decoder { layout, input: Input(bytes), pointer: Pointer::new(out.detail == Detail::Branches), out };
     let mut root = &layout.root;
@@ -89,7 +107,7 @@ impl Decoder<'_> {
 
     fn union(&mut self, branches: &[Type]) -> Written {
         let branch = &branches[self.input.index(branches.len())?];
-        let is_evident = matches!((branch, branches), (Type::Null, _) | (_, [_] | [Type::Null, _] | [_, Type::Null]));
+        let is_evident = matches!(branch, Type::Null) || has_one_type(branches);
         if !is_evident && let Some(pointer) = self.pointer.get() {
             self.out.branch(pointer, self.layout.name(branch))?;
         }
@@ -124,6 +142,11 @@ impl Decoder<'_> {
     }
 }
 
+/// Returns true if a union has only one type besides null.
+pub fn has_one_type(branches: &[Type]) -> bool {
+    matches!(branches, [_] | [Type::Null, _] | [_, Type::Null])
+}
+
 /// Writes a string, and returns its bytes.
 fn string<'a>(input: &mut Input<'a>, out: &mut Output) -> Result<&'a [u8], DecodeError> {
     let length = input.length()?;
@@ -138,10 +161,7 @@ fn logical(meaning: Logical, underlying: &Type, input: &mut Input<'_>, out: &mut
         (Logical::Uuid, _) => out.string(&Uuid::from_bytes(input.array()?).to_string()),
         (Logical::Decimal { scale, .. }, Type::Fixed(size)) => decimal(input.take(*size as u64)?, scale.into(), out),
         (Logical::Decimal { scale, .. }, _) => decimal(input.bytes()?, scale.into(), out),
-        (Logical::BigDecimal, _) => {
-            let mut inner = Input(input.bytes()?);
-            decimal(inner.bytes()?, inner.long()?, out)
-        }
+        (Logical::BigDecimal, _) => big_decimal(input.bytes()?, out),
         (Logical::Duration, _) => {
             out.open("{")?;
             for unit in DURATION_UNITS {
@@ -158,6 +178,11 @@ fn logical(meaning: Logical, underlying: &Type, input: &mut Input<'_>, out: &mut
 fn binary(length: u64, input: &mut Input<'_>, out: &mut Output) -> Written {
     let (bytes, is_whole) = take_at_most(&mut input.0, length);
     out.characters(bytes.iter().copied().map(char::from), is_whole)
+}
+
+fn big_decimal(bytes: &[u8], out: &mut Output) -> Written {
+    let mut input = Input(bytes);
+    decimal(input.bytes()?, input.long()?, out)
 }
 
 /// Writes a decimal with all its digits.

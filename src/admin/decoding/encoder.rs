@@ -4,6 +4,7 @@
 mod avro;
 mod json_schema;
 mod protobuf;
+mod rounding;
 mod tree;
 
 use std::fmt;
@@ -13,6 +14,7 @@ use schemas::{Layout, avro_layout};
 use crate::output::{Detail, Output};
 use crate::schema::{Reference, SchemaError, layout};
 use crate::{Decoded, Stored, Types};
+pub use rounding::check_not_rounded;
 
 /// The maximum size of a value, as JSON and once encoded.
 const MAX_BYTES: usize = 16 << 20;
@@ -33,6 +35,16 @@ enum Kind {
     Avro(avro_layout::Layout),
     Protobuf(protobuf::Messages),
     Json(Box<json_schema::Validator>),
+}
+
+/// Who has written the JSON. Some objects have one meaning in the decoder's JSON, and another in the standard JSON of
+/// Avro or Protobuf.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Origin {
+    /// It may be in either form.
+    User,
+    /// It is the decoded form of a record, perhaps with edits.
+    Decoder,
 }
 
 /// Why JSON was not encoded.
@@ -73,25 +85,31 @@ impl Encoder {
     /// # Errors
     /// The text is not JSON, does not fit the schema, fits several of its types, or exceeds a limit.
     pub fn encode(&self, text: &[u8]) -> Result<Vec<u8>, EncodeError> {
-        self.encode_as(text, &Types::default())
+        self.encode_as(text, Origin::User, &Types::default())
     }
 
     /// Encodes a key or value that is being copied from an existing record. `stored` is the original. `decoded` is its
     /// decoded form, which may come from another schema than this encoder's, and may have been edited since.
     ///
     /// # Errors
-    /// As for [`Self::encode`]; or the schema has several types, and the value's type is not among them.
+    /// As for [`Self::encode`]; or the schema has several types, and the value's type is not among them;
+    /// or a number of the original has been rounded.
     pub fn encode_copy(&self, decoded: &Decoded, stored: Option<Stored<'_>>) -> Result<Vec<u8>, EncodeError> {
         let payload = stored.and_then(Stored::split).map(|(_, payload)| payload);
-        if let Some(payload) = &payload
-            && self.means(payload, decoded)
-        {
-            return Ok([&self.prefix[..], payload].concat());
+        if let Some(payload) = &payload {
+            if let Some(original) = self.decode(payload, decoded.types.name.as_deref()) {
+                // Reuse the original bytes if they mean the same. That preserves everything that the JSON does not show.
+                if original.types == decoded.types && original.text == decoded.text {
+                    return Ok([&self.prefix[..], payload].concat());
+                }
+                check_not_rounded(&original.text, &decoded.text)?;
+            }
+            rounding::check_against_bytes(payload, &decoded.text)?;
         }
         if let (Kind::Protobuf(messages), Some(_), None) = (&self.kind, payload, &decoded.types.name) {
             messages.check_evident()?;
         }
-        self.encode_as(decoded.text.as_bytes(), &decoded.types)
+        self.encode_as(decoded.text.as_bytes(), Origin::Decoder, &decoded.types)
     }
 
     /// Returns true if the schema has a type of this name, in any namespace.
@@ -103,21 +121,21 @@ impl Encoder {
         }
     }
 
-    /// Returns true if this schema decodes `payload` to the same text and types as in `decoded`. When a record is
-    /// copied, its original bytes can then be reused, which preserves everything that the JSON does not show.
-    fn means(&self, payload: &[u8], decoded: &Decoded) -> bool {
+    /// Decodes the original of a copy with this schema, if it is Avro or Protobuf and fits. `name` is the original's type.
+    fn decode(&self, payload: &[u8], name: Option<&str>) -> Option<Decoded> {
         let mut out = Output::with(MAX_BYTES, Detail::Branches);
-        let written = match &self.kind {
-            Kind::Avro(layout) => crate::avro::write(layout, payload, &mut out),
-            Kind::Protobuf(messages) if messages.allows(decoded.types.name.as_deref()) => {
-                crate::protobuf::write(&messages.layout, payload, true, &mut out)
+        match &self.kind {
+            Kind::Avro(layout) => crate::avro::write(layout, payload, true, &mut out).ok()?,
+            Kind::Protobuf(messages) if messages.allows(name) => {
+                crate::protobuf::write(&messages.layout, payload, true, &mut out).ok()?;
             }
-            Kind::Protobuf(_) | Kind::Json(_) => return false,
-        };
-        written.is_ok() && out.types == decoded.types && out.into_text() == decoded.text
+            Kind::Protobuf(_) | Kind::Json(_) => return None,
+        }
+        let types = std::mem::take(&mut out.types);
+        Some(Decoded { text: out.into_text(), types, ..Decoded::default() })
     }
 
-    fn encode_as(&self, text: &[u8], types: &Types) -> Encoded<Vec<u8>> {
+    fn encode_as(&self, text: &[u8], origin: Origin, types: &Types) -> Encoded<Vec<u8>> {
         check_size(text)?;
         let text = str::from_utf8(text).map_err(|_| EncodeError::new("it is not UTF-8"))?;
         let (json, mut out) = (tree::parse(text)?, self.prefix.clone());
@@ -125,8 +143,8 @@ impl Encoder {
         // of its branches, and a missing field is filled in from its default.
         let max_steps = 100_000 + 16 * text.len();
         match &self.kind {
-            Kind::Avro(layout) => avro::write(layout, &json, types, max_steps, &mut out)?,
-            Kind::Protobuf(messages) => messages.write(&json, types.name.as_deref(), &mut out)?,
+            Kind::Avro(layout) => avro::write(layout, &json, origin, types, max_steps, &mut out)?,
+            Kind::Protobuf(messages) => messages.write(&json, origin, types.name.as_deref(), &mut out)?,
             Kind::Json(validator) => {
                 validator.check(text, max_steps)?;
                 out.extend(crate::without_spaces(text).into_bytes());
@@ -149,6 +167,10 @@ fn write_zigzag(number: i64, out: &mut Vec<u8>) {
 impl EncodeError {
     fn new(reason: impl fmt::Display) -> Self {
         Self { path: Vec::new(), reason: format!("{:.MAX_REASON$}", reason.to_string()), is_ambiguous: false }
+    }
+
+    fn ambiguous(reason: String) -> Self {
+        Self { is_ambiguous: true, ..Self::new(reason) }
     }
 
     fn too_complex() -> Self {

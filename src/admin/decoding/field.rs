@@ -1,9 +1,9 @@
 //! Finds a field in JSON text, without building its values.
 
-use std::borrow::Cow;
 use std::str::FromStr;
 
-use crate::json;
+use crate::json::{self, unquoted};
+use crate::number::Number;
 
 /// A condition on JSON. `customer.id=7` requires that the field has this value, and `customer.id` only that the field
 /// exists. If the path leads through an array, any of its items may match.
@@ -63,29 +63,13 @@ impl Field {
     }
 }
 
-/// Returns true if a JSON value equals the text that a user has typed. The user may leave out the quotes of a string,
-/// and the trailing zeros of a fraction.
+/// Returns true if a JSON value equals the text that a user has typed. The user may leave out the quotes of a string.
+/// Numbers are compared by their exact values.
 pub fn is_value(json: &str, typed: &str) -> bool {
     if json.starts_with('"') {
         return json == typed || unquoted(json).is_some_and(|text| text == typed);
     }
-    without_last_zeros(json) == without_last_zeros(typed)
-}
-
-fn without_last_zeros(number: &str) -> &str {
-    match number.split_once('.') {
-        Some((_, fraction)) if fraction.bytes().all(|byte| byte.is_ascii_digit()) => {
-            number.trim_end_matches('0').trim_end_matches('.')
-        }
-        _ => number,
-    }
-}
-
-fn unquoted(string: &str) -> Option<Cow<'_, str>> {
-    if string.contains('\\') {
-        return serde_json::from_str(string).ok().map(Cow::Owned);
-    }
-    string.strip_prefix('"')?.strip_suffix('"').map(Cow::Borrowed)
+    json == typed || Number::parse(json).is_some_and(|number| Some(number) == Number::parse(typed))
 }
 
 /// Returns the rest of a path that starts with this quoted name.

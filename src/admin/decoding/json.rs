@@ -1,5 +1,7 @@
-//! Changes the white space in JSON text, and nothing else. The text is not parsed into values, because that would round
-//! long numbers, sort keys and drop duplicates.
+//! Works on JSON as text. The text is not parsed into values, because that would round long numbers, sort keys and drop
+//! duplicates.
+
+use std::borrow::Cow;
 
 use serde::de::IgnoredAny;
 
@@ -47,6 +49,30 @@ pub fn indented(text: &str, max_bytes: usize) -> Option<String> {
 /// Returns JSON, or a part of it, without the white space between its tokens.
 pub fn without_spaces(text: &str) -> String {
     tokens(text).collect()
+}
+
+/// Returns JSON with the escapes in its strings replaced by their characters, such as `é` for `\u00e9`. The result is
+/// for a search, and may not be valid JSON. Returns `None` if the bytes are not JSON, or have no escapes.
+pub fn unescaped(bytes: &[u8]) -> Option<String> {
+    if !bytes.contains(&b'\\') {
+        return None;
+    }
+    let mut out = String::new();
+    for token in tokens(checked(bytes, true)?) {
+        match unquoted(token) {
+            Some(text) => out.extend(["\"", &text, "\""]),
+            None => out.push_str(token),
+        }
+    }
+    Some(out)
+}
+
+/// Returns the text of a JSON string.
+pub fn unquoted(string: &str) -> Option<Cow<'_, str>> {
+    if string.contains('\\') {
+        return serde_json::from_str(string).ok().map(Cow::Owned);
+    }
+    string.strip_prefix('"')?.strip_suffix('"').map(Cow::Borrowed)
 }
 
 /// Returns the text of a member of a valid JSON object.

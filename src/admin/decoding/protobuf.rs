@@ -19,13 +19,23 @@ use fields::{Fields, Wire};
 const MAX_GUESSED_DEPTH: usize = 16;
 
 pub fn write(layout: &Layout, mut bytes: &[u8], is_whole: bool, out: &mut Output) -> Written {
-    let of = indexes::read(layout, &mut bytes)?;
-    out.types.name = of.map(|message| message.name.clone());
-    write_message(layout, of, bytes, is_whole, out)
+    let Some(of) = indexes::read(layout, &mut bytes)? else {
+        // Some serializers write no indexes. We have then taken the first fields for indexes, and the rest is no message.
+        return Err(indexes::NO_INDEXES);
+    };
+    out.types.name = Some(of.name.clone());
+    write_message(layout, Some(of), bytes, is_whole, out)
+}
+
+/// Writes a value whose schema cannot be parsed, with all its fields by number.
+pub fn write_raw(mut bytes: &[u8], is_whole: bool, out: &mut Output) -> Written {
+    let layout = Layout::default();
+    indexes::read(&layout, &mut bytes)?;
+    write_message(&layout, None, bytes, is_whole, out)
 }
 
 /// Writes what follows the message indexes.
-pub fn write_message(layout: &Layout, of: Option<&Message>, bytes: &[u8], is_whole: bool, out: &mut Output) -> Written {
+fn write_message(layout: &Layout, of: Option<&Message>, bytes: &[u8], is_whole: bool, out: &mut Output) -> Written {
     let mut fields = Fields::default();
     fields.read(bytes, is_whole)?;
     message(layout, of, &fields, 0, out)
@@ -38,10 +48,6 @@ fn message(layout: &Layout, of: Option<&Message>, fields: &Fields<'_>, guesses: 
     {
         return out.time(time);
     }
-    // Show the fields of the built-in `google.type` and `confluent.type` messages by number, because scripts that read
-    // our output expect the numbers. When decoding for a search, write the field names instead, so that a user can
-    // search by name.
-    let of = of.filter(|it| !it.is_common_type || out.detail == Detail::Defaults);
     out.open("{")?;
     for (number, values) in &fields.values {
         let known = of.and_then(|it| it.field(*number));
@@ -194,16 +200,40 @@ fn unknown_field(layout: &Layout, values: &[Wire<'_>], guesses: usize, out: &mut
 }
 
 /// Writes a value of an unknown field. A fixed-width value may be an integer or a float, so its bits are written in
-/// hexadecimal.
+/// hexadecimal. Bytes may be text, a message or neither. A guess is made only if the encoder would turn it back into the
+/// same bytes.
 fn unknown(layout: &Layout, value: Wire<'_>, guesses: usize, out: &mut Output) -> Written {
-    match value {
-        Wire::Varint(number) => out.plain(number),
-        Wire::Fixed32(bits) => out.string(&format!("{bits:#010x}")),
-        Wire::Fixed64(bits) => out.string(&format!("{bits:#018x}")),
-        Wire::Bytes(bytes, is_whole) if utf8(bytes, is_whole).is_some_and(is_printable) => out.utf8(bytes, is_whole),
-        Wire::Bytes(..) => match merged(&[value]) {
-            Ok(fields) if guesses < MAX_GUESSED_DEPTH => message(layout, None, &fields, guesses + 1, out),
-            _ => single(layout, Kind::Bytes, &[value], out),
-        },
+    let (bytes, is_whole) = match value {
+        Wire::Varint(number) => return out.plain(number),
+        Wire::Fixed32(bits) => return out.string(&format!("{bits:#010x}")),
+        Wire::Fixed64(bits) => return out.string(&format!("{bits:#018x}")),
+        Wire::Bytes(bytes, is_whole) => (bytes, is_whole),
+    };
+    match utf8(bytes, is_whole) {
+        Some(text) if is_whole && fixed_width(text).is_some() => {
+            out.open("{")?;
+            out.key("text")?;
+            out.string(text)?;
+            return out.close("}");
+        }
+        Some(text) if is_printable(text) => return out.utf8(bytes, is_whole),
+        _ => {}
+    }
+    match merged(&[value]) {
+        Ok(fields) if guesses < MAX_GUESSED_DEPTH && (!is_whole || fields.encoded() == bytes) => {
+            message(layout, None, &fields, guesses + 1, out)
+        }
+        _ => single(layout, Kind::Bytes, &[value], out),
+    }
+}
+
+/// Returns the wire type and the bytes of an unknown field, if the text shows the bits of a fixed-width value.
+pub fn fixed_width(text: &str) -> Option<(WireType, Vec<u8>)> {
+    let hex = text.strip_prefix("0x")?;
+    let bits = u64::from_str_radix(hex, 16).ok()?;
+    match hex.len() {
+        8 => Some((WireType::ThirtyTwoBit, (bits as u32).to_le_bytes().to_vec())),
+        16 => Some((WireType::SixtyFourBit, bits.to_le_bytes().to_vec())),
+        _ => None,
     }
 }

@@ -134,9 +134,9 @@ impl Schema {
     /// Writes a value as JSON; unless `is_whole`, `payload` may be only its start.
     pub(crate) fn write(&self, payload: &[u8], is_whole: bool, out: &mut Output) -> Written {
         match &self.kind {
-            Kind::Avro(schema) => avro::write(schema, payload, out),
+            Kind::Avro(schema) => avro::write(schema, payload, is_whole, out),
             Kind::Protobuf(schema) => protobuf::write(schema, payload, is_whole, out),
-            Kind::RawProtobuf(_) => protobuf::write(&protobuf_layout::Layout::default(), payload, is_whole, out),
+            Kind::RawProtobuf(_) => protobuf::write_raw(payload, is_whole, out),
             Kind::Json => json::compact(payload, is_whole, out),
         }
     }

@@ -4,6 +4,7 @@ mod avro;
 mod copies;
 mod encoder;
 mod protobuf;
+mod recorded;
 mod registry;
 
 use std::sync::Arc;
@@ -109,5 +110,19 @@ fn fields_are_found_by_their_whole_path_and_value() {
     }
     for field in ["", "=1", "total>5", "id!=1", "id==1", "items[0].sku=a"] {
         assert!(field.parse::<Field>().is_err(), "{field}");
+    }
+}
+
+#[test]
+fn numbers_in_fields_are_compared_by_their_exact_values() {
+    let has = |stored: &str, typed: &str| {
+        format!("n={typed}").parse::<Field>().unwrap().is_in(format!(r#"{{"n":{stored}}}"#).as_bytes())
+    };
+    for (stored, typed) in [("1e-7", "0.0000001"), ("1.5E+3", "1500"), ("100", "1e2"), ("-0.0", "0"), ("7", "7.00")] {
+        assert!(has(stored, typed), "{stored} {typed}");
+    }
+    for (stored, typed) in [("1e21", "1000000000000000000001"), ("1.0e10", "1.0e1"), ("-1", "1"), ("0", ""), ("0", "-")]
+    {
+        assert!(!has(stored, typed), "{stored} {typed}");
     }
 }

@@ -14,6 +14,14 @@ pub struct Types {
     pub branches: BTreeMap<String, String>,
 }
 
+impl Types {
+    /// Returns true if `whole` agrees with all that these types say.
+    pub(crate) fn is_part_of(&self, whole: &Self) -> bool {
+        let has_same_name = self.name.is_none() || self.name == whole.name;
+        has_same_name && self.branches.iter().all(|(pointer, name)| whole.branches.get(pointer) == Some(name))
+    }
+}
+
 /// The JSON pointer to the part of a value that is being read or written.
 #[derive(Debug)]
 pub struct Pointer(Option<String>);

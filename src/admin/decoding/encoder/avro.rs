@@ -7,19 +7,37 @@ use schemas::Json;
 use schemas::avro_layout::{Field, Layout, Type};
 
 use super::tree::{self, Expect as _};
-use super::{EncodeError, Encoded, check_size, write_zigzag};
+use super::{EncodeError, Encoded, Origin, check_size, write_zigzag};
 use crate::Types;
+use crate::avro::{has_no_length, has_one_type};
 use crate::output::MAX_DEPTH;
 use crate::types::{Pointer, find_named};
 
 /// Reading this much text counts as one step.
 const STEP_BYTES: usize = 16;
 
-pub fn write(layout: &Layout, json: &Json, types: &Types, max_steps: usize, out: &mut Vec<u8>) -> Encoded {
+pub fn write(
+    layout: &Layout,
+    json: &Json,
+    origin: Origin,
+    types: &Types,
+    max_steps: usize,
+    out: &mut Vec<u8>,
+) -> Encoded {
+    let start = out.len();
     let pointer = Pointer::new(*types != Types::default());
-    let mut writer = Writer { layout, types, pointer, out, steps_left: max_steps, is_in_default: false };
+    let mut writer = Writer { layout, origin, types, pointer, out, steps_left: max_steps, is_in_default: false };
     let written = writer.value(&layout.root, json, 0);
-    if writer.steps_left == 0 { Err(EncodeError::too_complex()) } else { written }
+    if writer.steps_left == 0 {
+        return Err(EncodeError::too_complex());
+    }
+    written?;
+    if has_no_length(layout) {
+        // The length is a varint, which ends with the first byte whose high bit is clear.
+        let last = out[start..].iter().position(|byte| *byte < 0x80).unwrap_or(0);
+        out.drain(start..=start + last);
+    }
+    Ok(())
 }
 
 /// Returns the index of the branch with this name in the schema's top-level union. If the schema is not a union, it
@@ -35,6 +53,7 @@ fn branch_named(layout: &Layout, branches: &[Type], name: &str) -> Option<usize>
 
 struct Writer<'a> {
     layout: &'a Layout,
+    origin: Origin,
     types: &'a Types,
     pointer: Pointer,
     out: &'a mut Vec<u8>,
@@ -133,6 +152,8 @@ impl<'a> Writer<'a> {
     /// 1. If the value is copied from an existing record, the branch that the original value had.
     /// 2. The branch that accepts the value.
     /// 3. The branch that the value names as `{"TYPE": VALUE}`, as in Avro's own JSON encoding.
+    ///
+    /// A value that can be read both as in 2 and as in 3 is refused.
     fn union(&mut self, branches: &[Type], json: &Json, depth: usize) -> Encoded {
         self.spend(branches.len())?;
         if let Some(name) = self.former_branch().filter(|_| !matches!(json, Json::Null)) {
@@ -156,7 +177,7 @@ impl<'a> Writer<'a> {
         }
         let mut errors = Vec::new();
         if self.only_fitting_branch(branches, json, depth, &mut errors)? {
-            return Ok(());
+            return self.check_not_wrapped(branches, json, depth);
         }
         if let Some((index, value)) = self.wrapped(branches, json) {
             match self.branch(branches, index, value, depth) {
@@ -171,6 +192,28 @@ impl<'a> Writer<'a> {
             Some(error) if is_only || !error.path.is_empty() => error,
             _ => json.is_not(&Vec::from_iter(branches.iter().map(|branch| self.layout.name(branch))).join(" or ")),
         })
+    }
+
+    /// Fails if an object that fits a map or a record also names a branch. For example, in a union of `string` and a map
+    /// of strings, `{"string": "a"}` is a map in the decoder's JSON, but a string in Avro's own.
+    fn check_not_wrapped(&mut self, branches: &[Type], json: &Json, depth: usize) -> Encoded {
+        let Some((index, value)) = self.wrapped(branches, json) else { return Ok(()) };
+        // The decoder never names a branch in the value, and does not list the branch of a union with one type.
+        let is_decoded = self.origin == Origin::Decoder && has_one_type(branches);
+        if is_decoded || self.is_in_default || matches!(branches[index], Type::Null) {
+            return Ok(());
+        }
+        match self.branch(branches, index, value, depth) {
+            Ok(()) => {
+                let name = self.layout.name(&branches[index]);
+                Err(EncodeError::ambiguous(format!(
+                    "it may name the branch {name}, or be a map or record with that member: leave out the name, name the \
+                     map or record, or choose the branch with --from-json (docs/reference/records.md)"
+                )))
+            }
+            Err(error) if error.is_ambiguous => Err(error),
+            Err(_) => Ok(()),
+        }
     }
 
     /// Writes the first branch that accepts the value, and returns true if there is one. Fails if two records, maps or
@@ -228,8 +271,7 @@ impl<'a> Writer<'a> {
 }
 
 fn ambiguous(one: &str, other: &str) -> EncodeError {
-    let reason = format!(r#"it fits both {one} and {other}: name the type, as in {{"{one}": ...}}"#);
-    EncodeError { is_ambiguous: true, ..EncodeError::new(reason) }
+    EncodeError::ambiguous(format!(r#"it fits both {one} and {other}: name the type, as in {{"{one}": ...}}"#))
 }
 
 fn scalar(of: &Type, json: &Json, out: &mut Vec<u8>) -> Encoded {

@@ -14,13 +14,21 @@ use schemas::Json;
 use schemas::protobuf_layout::{Field, Kind, Layout, Message, Shape};
 
 use super::tree::Expect as _;
-use super::{EncodeError, Encoded, write_zigzag};
+use super::{EncodeError, Encoded, Origin, write_zigzag};
+use crate::protobuf::fixed_width;
 pub use messages::Messages;
 
-fn message(layout: &Layout, of: &Message, json: &Json, out: &mut Vec<u8>) -> Encoded {
-    match well_known::encode(layout, of, json)? {
+/// What all parts of a value are encoded with.
+#[derive(Clone, Copy)]
+struct Context<'a> {
+    layout: &'a Layout,
+    origin: Origin,
+}
+
+fn message(context: Context<'_>, of: &Message, json: &Json, out: &mut Vec<u8>) -> Encoded {
+    match well_known::encode(context, of, json)? {
         Some(bytes) => out.extend(bytes),
-        None => fields(layout, Some(of), json.object()?.iter(), out)?,
+        None => fields(context, Some(of), json.object()?.iter(), out)?,
     }
     Ok(())
 }
@@ -28,7 +36,7 @@ fn message(layout: &Layout, of: &Message, json: &Json, out: &mut Vec<u8>) -> Enc
 /// Writes the members of an object as fields. If the message type is unknown (`of` is `None`), all member names must be
 /// field numbers.
 fn fields<'j>(
-    layout: &Layout,
+    context: Context<'_>,
     of: Option<&Message>,
     members: impl Iterator<Item = (&'j String, &'j Json)>,
     out: &mut Vec<u8>,
@@ -37,17 +45,18 @@ fn fields<'j>(
     for (name, value) in members {
         let refused = |reason: &str| Err(EncodeError::new(reason).within(name));
         let number = name.parse().ok().filter(|number| (1..=MAX_TAG).contains(number));
-        let field = of.and_then(|message| match number {
-            // The decoder shows the fields of the built-in `google.type` and `confluent.type` messages by number, like
-            // fields that the schema lacks. So encode such a numbered field as an unknown field too.
-            Some(_) if message.is_common_type => None,
-            Some(number) => message.field(number),
-            None => message.field_named(name),
-        });
+        // The decoder shows a field by number if it does not know the type, and then guesses what the bytes are. Read as
+        // the schema's type, that guess could be another value: "abcd" would be taken for base64, for example.
+        if let (Some(message), Some(number)) = (of, number)
+            && let Some(field) = message.field(number)
+        {
+            return refused(&format!("{} has this field, so give it by its name, {}", message.name, field.name));
+        }
+        let field = of.and_then(|message| message.field_named(name));
         let Some(number) = field.map(|field| field.number).or(number) else {
             return refused(&format!("{} has no such field", of.map_or("the message", |message| &message.name)));
         };
-        if matches!(value, Json::Null) && !field.is_some_and(|field| well_known::takes_null(layout, field)) {
+        if matches!(value, Json::Null) && !field.is_some_and(|field| well_known::takes_null(context.layout, field)) {
             continue;
         }
         if let (Some(message), Some(oneof)) = (of, field.and_then(|field| field.oneof))
@@ -66,32 +75,33 @@ fn fields<'j>(
     }
     for (number, (name, field, value)) in fields {
         let written = match field {
-            Some(field) => known_field(layout, field, value, out),
-            None => unknown_field(layout, number, value, out),
+            Some(field) => known_field(context, field, value, out),
+            None => unknown_field(context, number, value, out),
         };
         written.map_err(|error| error.within(name))?;
     }
     Ok(())
 }
 
-fn known_field(layout: &Layout, field: &Field, json: &Json, out: &mut Vec<u8>) -> Encoded {
+fn known_field(context: Context<'_>, field: &Field, json: &Json, out: &mut Vec<u8>) -> Encoded {
     let kind = field.kind;
     if let (Shape::Map, Kind::Message(entry)) = (field.shape, kind) {
         for (key, value) in json.object()? {
-            let bytes = map_entry(layout, &layout.messages[entry], key, value).map_err(|error| error.within(key))?;
+            let bytes =
+                map_entry(context, &context.layout.messages[entry], key, value).map_err(|error| error.within(key))?;
             write_field(field, &bytes, out);
         }
     } else if matches!(field.shape, Shape::List | Shape::Packed) {
         let mut packed = Vec::new();
         for (index, item) in json.array()?.iter().enumerate() {
-            let bytes = content(layout, kind, item).map_err(|error| error.within(index))?;
+            let bytes = content(context, kind, item).map_err(|error| error.within(index))?;
             if field.shape == Shape::Packed { packed.extend(bytes) } else { write_field(field, &bytes, out) }
         }
         if !packed.is_empty() {
             write_tagged(field.number, WireType::LengthDelimited, &packed, out);
         }
     } else {
-        let bytes = content(layout, kind, json)?;
+        let bytes = content(context, kind, json)?;
         let is_default = match kind.wire_type() {
             WireType::LengthDelimited => bytes.is_empty(),
             _ => bytes.iter().all(|byte| *byte == 0),
@@ -103,20 +113,20 @@ fn known_field(layout: &Layout, field: &Field, json: &Json, out: &mut Vec<u8>) -
     Ok(())
 }
 
-fn map_entry(layout: &Layout, entry: &Message, key: &str, value: &Json) -> Encoded<Vec<u8>> {
+fn map_entry(context: Context<'_>, entry: &Message, key: &str, value: &Json) -> Encoded<Vec<u8>> {
     let key = match (entry.fields[0].kind, key.parse()) {
         (Kind::Bool, Ok(key)) => Json::Bool(key),
         _ => Json::String(key.to_owned()),
     };
     let mut out = Vec::new();
     for (field, json) in entry.fields.iter().zip([&key, value]) {
-        write_field(field, &content(layout, field.kind, json)?, &mut out);
+        write_field(field, &content(context, field.kind, json)?, &mut out);
     }
     Ok(out)
 }
 
 /// Returns one value, without its tag and its length.
-fn content(layout: &Layout, kind: Kind, json: &Json) -> Encoded<Vec<u8>> {
+fn content(context: Context<'_>, kind: Kind, json: &Json) -> Encoded<Vec<u8>> {
     // Protobuf's own JSON may have numbers in quotes.
     let number = if let Json::String(digits) = json
         && digits.parse::<f64>().is_ok_and(f64::is_finite)
@@ -127,11 +137,12 @@ fn content(layout: &Layout, kind: Kind, json: &Json) -> Encoded<Vec<u8>> {
     };
     let mut out = Vec::new();
     match kind {
-        Kind::Message(index) => message(layout, &layout.messages[index], json, &mut out)?,
+        Kind::Message(index) => message(context, &context.layout.messages[index], json, &mut out)?,
         Kind::Double => out.extend(number.float::<f64>()?.to_le_bytes()),
         Kind::Float => out.extend(number.float::<f32>()?.to_le_bytes()),
+        Kind::Enum(_) if matches!(json, Json::Null) && well_known::has_null(context.layout, kind) => out.push(0),
         Kind::Enum(index) if !matches!(json, Json::Number(_)) => {
-            let values = &layout.enums[index];
+            let values = &context.layout.enums[index];
             let Some(number) = values.numbers.get(json.string()?) else {
                 let names = Vec::from_iter(values.names.values().take(100).map(String::as_str));
                 return Err(json.is_not(&format!("one of {}", names.join(", "))));
@@ -160,22 +171,21 @@ fn content(layout: &Layout, kind: Kind, json: &Json) -> Encoded<Vec<u8>> {
 }
 
 /// Writes a field that the schema lacks, from the form in which the decoder shows such fields.
-fn unknown_field(layout: &Layout, number: u32, json: &Json, out: &mut Vec<u8>) -> Encoded {
-    let typed = |kind: Kind, json: &Json| content(layout, kind, json).map(|bytes| (kind.wire_type(), bytes));
+fn unknown_field(context: Context<'_>, number: u32, json: &Json, out: &mut Vec<u8>) -> Encoded {
+    let typed = |kind: Kind, json: &Json| content(context, kind, json).map(|bytes| (kind.wire_type(), bytes));
     let (wire_type, bytes) = match json {
-        Json::Array(items) => return items.iter().try_for_each(|item| unknown_field(layout, number, item, out)),
+        Json::Array(items) => return items.iter().try_for_each(|item| unknown_field(context, number, item, out)),
         Json::Object(members) => match members.first().filter(|_| members.len() == 1) {
             Some((form, value)) if form == "text" => typed(Kind::String, value)?,
             Some((form, value)) if form == "base64" => typed(Kind::Bytes, value)?,
             _ => {
                 let mut inner = Vec::new();
-                fields(layout, None, members.iter(), &mut inner)?;
+                fields(context, None, members.iter(), &mut inner)?;
                 (WireType::LengthDelimited, inner)
             }
         },
-        Json::String(text) => match text.strip_prefix("0x").map(|hex| (hex.len(), u64::from_str_radix(hex, 16))) {
-            Some((8, Ok(bits))) => (WireType::ThirtyTwoBit, (bits as u32).to_le_bytes().to_vec()),
-            Some((16, Ok(bits))) => (WireType::SixtyFourBit, bits.to_le_bytes().to_vec()),
+        Json::String(text) => match fixed_width(text) {
+            Some(fixed) => fixed,
             _ if STANDARD.decode(text).is_ok_and(|bytes| crate::is_binary(&bytes)) => {
                 return Err(EncodeError::new(r#"it may be text or bytes: write {"text": ...} or {"base64": ...}"#));
             }

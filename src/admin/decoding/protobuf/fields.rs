@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use prost_reflect::prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
+use prost_reflect::prost::encoding::{
+    DecodeContext, WireType, decode_key, decode_varint, encode_key, encode_varint, skip_field,
+};
 
 use crate::output::{DecodeError, take_at_most};
 
@@ -46,6 +48,35 @@ impl<'a> Fields<'a> {
             }
         }
         Err(DecodeError::TooLarge)
+    }
+
+    /// Encodes the fields as the encoder would: in the order of their numbers, and with the shortest varints.
+    pub fn encoded(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        for (number, values) in &self.values {
+            for value in values {
+                match *value {
+                    Wire::Varint(value) => {
+                        encode_key(*number, WireType::Varint, &mut out);
+                        encode_varint(value, &mut out);
+                    }
+                    Wire::Fixed32(bits) => {
+                        encode_key(*number, WireType::ThirtyTwoBit, &mut out);
+                        out.extend(bits.to_le_bytes());
+                    }
+                    Wire::Fixed64(bits) => {
+                        encode_key(*number, WireType::SixtyFourBit, &mut out);
+                        out.extend(bits.to_le_bytes());
+                    }
+                    Wire::Bytes(bytes, _) => {
+                        encode_key(*number, WireType::LengthDelimited, &mut out);
+                        encode_varint(bytes.len() as u64, &mut out);
+                        out.extend(bytes);
+                    }
+                }
+            }
+        }
+        out
     }
 }
 

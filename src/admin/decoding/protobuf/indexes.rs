@@ -8,19 +8,31 @@ use schemas::protobuf_layout::{Layout, Message};
 use super::fields::varint;
 use crate::output::DecodeError;
 
+/// The error for a value that does not start with the indexes of a message.
+pub const NO_INDEXES: DecodeError = DecodeError::Mismatch("its message indexes are missing, or name no message");
+
 /// Reads the indexes, and returns their message if the schema has it.
 pub fn read<'a>(layout: &'a Layout, bytes: &mut &[u8]) -> Result<Option<&'a Message>, DecodeError> {
-    let count = varint(bytes)? >> 1;
-    if count > schemas::MAX_PROTOBUF_DEPTH as u64 {
-        return Err(DecodeError::Mismatch("it has no message indexes"));
+    let count = index(bytes)?;
+    if count > schemas::MAX_PROTOBUF_DEPTH {
+        return Err(NO_INDEXES);
     }
-    let first = if count == 0 { 0 } else { (varint(bytes)? >> 1) as usize };
+    let first = if count == 0 { 0 } else { index(bytes)? };
     let mut message = layout.top.get(first).map(|index| &layout.messages[*index]);
     for _ in 1..count {
-        let index = (varint(bytes)? >> 1) as usize;
+        let index = index(bytes)?;
         message = message.and_then(|outer| nested(layout, outer, index));
     }
     Ok(message)
+}
+
+/// Reads a count or an index, which cannot be negative.
+fn index(bytes: &mut &[u8]) -> Result<usize, DecodeError> {
+    let zigzag = varint(bytes)?;
+    if zigzag % 2 == 1 {
+        return Err(NO_INDEXES);
+    }
+    usize::try_from(zigzag / 2).map_err(|_| NO_INDEXES)
 }
 
 fn nested<'a>(layout: &'a Layout, outer: &Message, index: usize) -> Option<&'a Message> {

@@ -86,8 +86,10 @@ fn logical_types_are_shown_as_what_they_mean() {
         (json!("bytes"), vec![4, 0, 0xff], r#""\u0000ÿ""#),
     ];
     for (schema, bytes, expected) in cases {
-        assert_eq!(decode(&schema, &bytes).as_deref(), Ok(expected), "{schema}");
-        assert_eq!(encode(&schema, expected), bytes, "{schema}");
+        let schema = record("R", &[("a", schema)]);
+        let expected = format!(r#"{{"a":{expected}}}"#);
+        assert_eq!(decode(&schema, &bytes).as_ref(), Ok(&expected), "{schema}");
+        assert_eq!(encode(&schema, &expected), bytes, "{schema}");
     }
 }
 
@@ -137,7 +139,7 @@ fn what_a_registry_takes_can_be_used() {
     assert_eq!(decode(&from_database, &[]).unwrap(), r#"{"later":{},"b":{}}"#);
     assert_eq!(encode(&from_database, r#"{"later":{},"b":{}}"#), b"");
     let invalid_decimal = json!({"type": "bytes", "logicalType": "decimal", "precision": 1, "scale": 2});
-    assert_eq!(decode(&invalid_decimal, b"\x02a").unwrap(), r#""a""#);
+    assert_eq!(decode(&invalid_decimal, b"a").unwrap(), r#""a""#);
 }
 
 proptest! {

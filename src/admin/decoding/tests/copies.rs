@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use crate::{Decoded, Decoder, Detail, Encoder, MAX_DECODED_BYTES, Schema, Types};
 
 const PREFIX: [u8; 5] = [0, 0, 0, 0, 1];
+const AVRO_DEPTH: usize = 3;
 
 fn decode(format: &str, schema: &str, value: &[u8]) -> Decoded {
     let parsed = |_| Schema::parse(format, schema, &[]).map(Arc::new);
@@ -101,7 +102,10 @@ fn avro(dice: &mut Dice, names: &mut usize, depth: usize) -> (Value, Vec<u8>) {
             branches.push(branch);
         }
     }
-    if let [(of, _, bytes)] = &branches[..] {
+    // Keep a union around lone bytes, which would have no length as a whole schema.
+    if let [(of, name, bytes)] = &branches[..]
+        && (name != "bytes" || depth < AVRO_DEPTH)
+    {
         return (of.clone(), bytes.clone());
     }
     let index = dice.index(branches.len());
@@ -112,7 +116,7 @@ fn avro(dice: &mut Dice, names: &mut usize, depth: usize) -> (Value, Vec<u8>) {
 #[test]
 fn generated_avro_is_copied() {
     for seed in seed::series(1_000) {
-        let (schema, payload) = avro(&mut Dice::new(seed), &mut 0, 3);
+        let (schema, payload) = avro(&mut Dice::new(seed), &mut 0, AVRO_DEPTH);
         assert_copied(seed, "AVRO", &schema.to_string(), &payload);
     }
 }
@@ -249,8 +253,62 @@ fn a_nested_message_is_found_in_another_package_but_not_in_another_message() {
 
 #[test]
 fn a_copy_that_is_not_edited_keeps_what_json_does_not_show() {
-    // The unknown field 2 has a text that looks like the bits of a number.
-    let (schema, value) = ("message M {}", [&PREFIX[..], b"\0\x12\x0a0x0000002a"].concat());
+    // The unknown fields are not in the order of their numbers.
+    let (schema, value) = ("message M {}", [&PREFIX[..], b"\0\x10\x01\x08\x01"].concat());
     let encoder = Encoder::new(1, "PROTOBUF", schema, &[], None).unwrap();
     assert_eq!(encoder.encode_copy(&decode("PROTOBUF", schema, &value), Some((&value).into())).as_ref(), Ok(&value));
+}
+
+#[test]
+fn a_rounded_number_is_refused_and_an_edited_one_is_written() {
+    let avro = |more: &str| {
+        format!(r#"{{"type": "record", "name": "R", "fields": [{{"name": "id", "type": "long"}}{more}]}}"#)
+    };
+    let protobuf = |kind: &str| format!("syntax = 'proto3'; message R {{ {kind} id = 1; }}");
+    let cases = [
+        ("AVRO", avro(""), avro("")),
+        // The target's schema cannot read the stored bytes.
+        ("AVRO", avro(""), avro(r#", {"name": "n", "type": "int", "default": 0}"#)),
+        ("PROTOBUF", protobuf("int64"), protobuf("int64")),
+        ("PROTOBUF", protobuf("sfixed64"), protobuf("int64")),
+        ("JSON", "{}".to_owned(), "{}".to_owned()),
+    ];
+    for (format, source, target) in cases {
+        let [source_encoder, encoder] = [&source, &target].map(|it| Encoder::new(1, format, it, &[], None).unwrap());
+        let stored = source_encoder.encode(br#"{"id":-1790000000000000001}"#).unwrap();
+        let copy = |id: &str| {
+            let edited = Decoded { text: format!(r#"{{"id":{id}}}"#), ..decode(format, &source, &stored) };
+            encoder.encode_copy(&edited, Some((&stored).into()))
+        };
+        for rounded in ["-1790000000000000000", "-1.79e+18"] {
+            let error = copy(rounded).unwrap_err().to_string();
+            assert!(error.contains("the stored number -1790000000000000001, rounded"), "{target}: {error}");
+        }
+        for id in ["-1790000000000000001", "-1790000000000001000", "7"] {
+            assert!(decode(format, &target, &copy(id).unwrap()).text.contains(id), "{target}: {id}");
+        }
+    }
+}
+
+#[test]
+fn rounding_is_found_wherever_a_number_has_moved() {
+    let original = r#"{"ids":[1790000000000000000,1790000000000000001],"total":19.90,"rate":0.12345678901234567891}"#;
+    let is_refused = |copy: &str| crate::check_not_rounded(original, copy).is_err();
+    assert!(is_refused("[1790000000000000000,1790000000000000000]"));
+    assert!(is_refused(r#"{"renamed":0.12345678901234568}"#));
+    assert!(!is_refused(r#"{"ids":[1790000000000000000],"total":19.9}"#));
+}
+
+#[test]
+fn values_are_the_same_apart_from_rounding_and_order() {
+    let decoded = |name: &str, text: &str| {
+        let types = Types { name: Some(name.to_owned()), ..Types::default() };
+        Decoded { text: text.to_owned(), types, ..Decoded::default() }
+    };
+    let original = decoded("Order", r#"{"id":1790000000000000001,"to":["é",1.0]}"#);
+    assert!(original.is_same_as(&decoded("Order", r#"{"to":["\u00e9",1],"id":1.79e+18}"#)));
+    assert!(!original.is_same_as(&decoded("Refund", &original.text)));
+    for other in [r#"{"id":1.79e+18}"#, r#"{"id":1.79e+18,"to":["é"]}"#, r#"{"id":1.8e+18,"to":["é",1]}"#] {
+        assert!(!original.is_same_as(&decoded("Order", other)), "{other}");
+    }
 }

@@ -71,16 +71,15 @@ fn protobuf_takes_the_standard_json_of_well_known_types() {
         {"d":"-1.5s"} => {"d":{"seconds":-1,"nanos":-500000000}}
         {"d":"3"} => field d: "3" is not a duration
         {"s":{"5":[null]}} => {"s":{"fields":{"5":{"list_value":{"values":[{"null_value":"NULL_VALUE"}]}}}}}
-        {"s":{"fields":{"a":{"bool_value":true}}}}
+        {"s":{"fields":{"a":{"bool_value":true}}}} => field s: it may be Protobuf's standard JSON, or the form
         {"s":{"fields":1}} => {"s":{"fields":{"fields":{"number_value":1.0}}}}
-        {"s":{"fields":{"a":{"string_value":"x","bool_value":null}}}} => {"s":{"fields":{"a":{"string_value":"x"}}}}
         {"v":null} => {"v":{"null_value":"NULL_VALUE"}}
         {"f":"a.userName,b"} => {"f":{"paths":["a.user_name","b"]}}
         {"a":{"@type":"t/google.type.Money","units":1}} => {"a":{"type_url":"t/google.type.Money","value":"EAE="}}
         {"a":{"@type":"t/google.protobuf.Duration","value":"1s"}} => {"a":{"type_url":"t/google.protobuf.Duration","value":"CAE="}}
         {"a":{"@type":"t/Other"}} => field a: neither the schema nor its imports have the message Other
-        {"m":{"currencyCode":"EUR","units":"3"}} => {"m":{"1":"EUR","2":3}}
-        {"m":{"1":"EUR","2":18446744073709551615}}"#;
+        {"m":{"currencyCode":"EUR","units":"3"}} => {"m":{"currency_code":"EUR","units":3}}
+        {"m":{"1":"EUR"}} => field m.1: google.type.Money has this field, so give it by its name"#;
     check("PROTOBUF", &schema, cases);
 }
 
@@ -104,6 +103,7 @@ fn protobuf_takes_names_and_numbers() {
     let cases = r#"{"b":null,"a":false,"orderId":"5"} => {"order_id":5,"a":false}
         {"order_id":0} => {}
         {"m":{"true":0},"9":{"1":"EUR","2":[1,2],"3":"0x0000002a"}}
+        {"9":{"text":"0x0000002a"}}
         {"9":"/w=="} => field 9: it may be text or bytes
         {"9":{"base64":"/w=="}} => {"9":"/w=="}
         {"m":{"true":-1}} => field m.true: -1 is not an unsigned integer of 32 bits

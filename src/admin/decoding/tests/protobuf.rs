@@ -113,9 +113,20 @@ fn message_indexes_select_a_nested_message_and_skip_map_entries() {
 }
 
 #[test]
-fn unknown_fields_and_built_in_types_are_shown_by_number() {
+fn built_in_types_are_shown_by_name_and_unknown_fields_by_number() {
     let bytes = [0, 0x82, 0x01, 5, 0x0a, 3, b'E', b'U', b'R', 0xa0, 0x06, 7];
-    assert_eq!(order().decode(&bytes).unwrap(), r#"{"total":{"1":"EUR"},"100":7}"#);
+    assert_eq!(order().decode(&bytes).unwrap(), r#"{"total":{"currency_code":"EUR"},"100":7}"#);
+}
+
+#[test]
+fn a_value_whose_indexes_name_no_message_is_not_decoded() {
+    // A second message, a second nested message, a negative index, and two values without any indexes.
+    let cases: [&[u8]; 5] = [b"\x02\x02\x08\x01", b"\x04\0\x08", b"\x02\x01", b"\x0a\x04abcd\x10\x07", b"\x01"];
+    for bytes in cases {
+        assert_eq!(order().decode(bytes), Err(crate::protobuf::indexes::NO_INDEXES), "{bytes:?}");
+    }
+    // Python's serializer counts the entry of the map `names`, which comes before `Line`.
+    assert_eq!(order().decode(&[4, 0, 2, 0x0a, 1, b'a']).unwrap(), r#"{"item_name":"a"}"#);
 }
 
 #[test]

@@ -133,7 +133,16 @@ impl Term {
         }
     }
 
+    /// Also finds text that JSON has escaped, such as a quote, or `é` as `\u00e9`.
     fn is_in(&self, bytes: &[u8]) -> bool {
+        if self.is_verbatim_in(bytes) {
+            return true;
+        }
+        let payload = decoding::schema_id(bytes).map_or(bytes, |(_, payload)| payload);
+        decoding::unescaped(payload).is_some_and(|text| self.is_verbatim_in(text.as_bytes()))
+    }
+
+    fn is_verbatim_in(&self, bytes: &[u8]) -> bool {
         if self.finder.find(bytes).is_some() {
             return true;
         }

@@ -49,8 +49,7 @@ pub fn file(path: &str) -> Option<File> {
         "confluent/type/variant" => ("confluent.type", "message Variant { bytes metadata = 1; bytes value = 2; }"),
         other => ("google.type", common_types(other.strip_prefix("google/type/")?)?),
     };
-    let file = parser::parse(&format!("syntax = 'proto3'; package {package}; {definitions}"), budget).ok()?;
-    Some(File { is_common_type: true, ..file })
+    parser::parse(&format!("syntax = 'proto3'; package {package}; {definitions}"), budget).ok()
 }
 
 fn common_types(file: &str) -> Option<&'static str> {

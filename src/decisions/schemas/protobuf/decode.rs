@@ -28,7 +28,6 @@ pub fn file(bytes: &[u8], index: &Index, budget: &Budget) -> Result<File> {
         options: decoder.options.decode("File", &record.record(8)?)?,
         scope: decoder.scope(&record, [4, 5, 7], 0)?,
         services: record.records(6).map(|service| decoder.service(&service?)).collect::<Result<_>>()?,
-        is_common_type: false,
     })
 }
 

@@ -37,8 +37,6 @@ pub struct Message {
     pub map_count: usize,
     /// True for the entry of a map.
     pub is_map_entry: bool,
-    /// True for a built-in message of `google.type` or `confluent.type`, as opposed to one that comes from a reference.
-    pub is_common_type: bool,
     /// The indexes of the fields by their names and their JSON names.
     by_name: BTreeMap<String, usize>,
 }
@@ -105,6 +103,8 @@ pub enum Kind {
 /// An enum.
 #[derive(Debug, Default)]
 pub struct Enum {
+    /// The full name, without a leading dot.
+    pub name: String,
     /// The numbers by name.
     pub numbers: BTreeMap<String, i32>,
     /// The first name of each number.
@@ -175,7 +175,8 @@ impl<'a> Builder<'a> {
     /// Adds the types of a scope without their fields, and returns the indexes of its messages.
     fn declare(&mut self, scope: &'a tree::Scope, file: &tree::File) -> Vec<usize> {
         for enumeration in &scope.enums {
-            let mut values = Enum::default();
+            let name = enumeration.full_name.trim_start_matches('.').to_owned();
+            let mut values = Enum { name, ..Enum::default() };
             for value in &enumeration.values {
                 values.numbers.insert(value.name.clone(), value.number);
                 values.names.entry(value.number).or_insert_with(|| value.name.clone());
@@ -195,7 +196,6 @@ impl<'a> Builder<'a> {
                 oneofs: message.oneofs.iter().map(|oneof| oneof.name.clone()).collect(),
                 map_count: message.fields.iter().filter(|field| field.map_key.is_some()).count(),
                 is_map_entry: is_map_entry(message),
-                is_common_type: file.is_common_type,
                 ..Message::default()
             });
         }

@@ -22,8 +22,6 @@ pub struct File {
     pub options: Vec<Setting>,
     pub scope: Scope,
     pub services: Vec<Service>,
-    /// True for a built-in file of `google.type` or `confluent.type`, as opposed to one that comes from a reference.
-    pub is_common_type: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

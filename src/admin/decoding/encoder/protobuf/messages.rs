@@ -3,8 +3,9 @@
 use schemas::Json;
 use schemas::protobuf_layout::Layout;
 
+use super::Context;
 use crate::SchemaError;
-use crate::encoder::{EncodeError, Encoded};
+use crate::encoder::{EncodeError, Encoded, Origin};
 use crate::protobuf::indexes;
 
 #[derive(Debug)]
@@ -77,7 +78,7 @@ impl Messages {
 
     /// Writes the message indexes and the value. If the value is copied from an existing record, `former` is the type
     /// of the original value.
-    pub fn write(&self, json: &Json, former: Option<&str>, out: &mut Vec<u8>) -> Encoded {
+    pub fn write(&self, json: &Json, origin: Origin, former: Option<&str>, out: &mut Vec<u8>) -> Encoded {
         let mut choice = self.chosen.unwrap_or(0);
         if let Some(name) = former {
             match self.named(name) {
@@ -88,6 +89,6 @@ impl Messages {
         }
         let (message, indexes) = &self.all[choice];
         out.extend(indexes);
-        super::message(&self.layout, &self.layout.messages[*message], json, out)
+        super::message(Context { layout: &self.layout, origin }, &self.layout.messages[*message], json, out)
     }
 }
