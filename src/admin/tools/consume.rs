@@ -4,6 +4,7 @@
 //! [`Printer`] writes the records of each response that pass the [`Filter`]. Partitions are read in parallel, so records
 //! are ordered only within a partition.
 
+mod blocked;
 mod decoder;
 pub mod filter;
 pub mod format;
@@ -23,7 +24,7 @@ use crate::connect::connect;
 use crate::error::ToolError;
 use crate::options::{Options, Run};
 use crate::patterns::TopicArguments;
-use crate::report::{Report, note, note_missing};
+use crate::report::{Report, counted, note, note_missing};
 use crate::schema::client::RegistryClient;
 use crate::selection::{self, TopicPartitions};
 use decoder::RecordDecoder;
@@ -85,16 +86,18 @@ pub struct ConsumeArgs {
     /// `decoded_key` and `decoded_value`.
     #[arg(long, value_name = "URL", value_parser = crate::schema::client::url)]
     schema_registry: Option<String>,
-    /// `read_committed` leaves out the records of transactions that are open or aborted.
-    #[arg(long, value_enum, default_value_t)]
-    isolation_level: IsolationLevel,
+    /// `read_committed` leaves out aborted transactions, and does not read past an open one.
+    ///
+    /// It is the default if both --json and --until are given, and the command then fails if an open transaction keeps
+    /// it from reading to the end. Otherwise the default is `read_uncommitted`.
+    #[arg(long, value_enum)]
+    isolation_level: Option<IsolationLevel>,
 }
 
 /// The consumer's `isolation.level`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 #[value(rename_all = "snake_case")]
 enum IsolationLevel {
-    #[default]
     ReadUncommitted,
     ReadCommitted,
 }
@@ -104,7 +107,9 @@ impl Run for ConsumeArgs {
         let mut cluster = connect(options).await?;
         TopicArguments::Partitions(&mut self.partitions).expand(&mut cluster).await?;
         let selected = selection::select(&mut cluster, &self.partitions).await?;
-        let is_read_committed = self.isolation_level == IsolationLevel::ReadCommitted;
+        // These lines are what `produce --from-json` copies, and it would turn aborted records into committed ones.
+        let is_export = options.json && self.until.is_some();
+        let is_read_committed = self.isolation_level.map_or(is_export, |level| level == IsolationLevel::ReadCommitted);
         let from = if self.from_beginning { Position::Earliest } else { self.from };
         let style = Style { is_terminal: io::stdout().is_terminal(), null_marker: self.null_marker };
         let format = (!options.json).then_some((self.format, style));
@@ -136,12 +141,18 @@ impl Run for ConsumeArgs {
         if self.until.is_some() {
             cluster.accept_partial_results();
         }
-        let mut starts = from.resolve(&mut cluster, &selected, is_read_committed).await?;
-        let ends = match self.until {
+        // The range of an export does not depend on open transactions. Otherwise it could be cut short unnoticed.
+        let ends_at_stable = is_read_committed && !is_export;
+        let mut starts = from.resolve(&mut cluster, &selected, ends_at_stable).await?;
+        let mut ends = match self.until {
             Some(until) => {
-                Some(until.resolve(&mut cluster, &starts.keys().cloned().collect_set(), is_read_committed).await?)
+                Some(until.resolve(&mut cluster, &starts.keys().cloned().collect_set(), ends_at_stable).await?)
             }
             None => None,
+        };
+        let blocked = match &mut ends {
+            Some(ends) if is_export && is_read_committed => blocked::limit_ends(&mut cluster, &starts, ends).await?,
+            _ => None,
         };
         starts.retain(|partition, _| ends.as_ref().is_none_or(|ends| ends.contains_key(partition)));
         // Report missing partitions before the records are printed, because the command may take long.
@@ -164,9 +175,20 @@ impl Run for ConsumeArgs {
                 })
                 .await?;
             // Stop without an error if the reader, such as `head`, closes the pipe early.
-            if !printer.flush()? || progress == Progress::Ended {
+            if !printer.flush()? {
                 break;
             }
+            if progress == Progress::Ended {
+                if let Some(blocked) = blocked
+                    && left > 0
+                {
+                    missing.add_entries(blocked, &blocked::REASON);
+                }
+                break;
+            }
+        }
+        if is_export && fetcher.aborted_records() > 0 {
+            note(format!("left out: {} of aborted transactions", counted(fetcher.aborted_records(), "record")));
         }
         let report = printer.report();
         let has_failures = report.has_failures() || !unread.is_empty();

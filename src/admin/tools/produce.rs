@@ -3,6 +3,7 @@
 //! [`LineReader`] parses lines into records, and the [`Sender`] writes them.
 
 mod encoders;
+mod expiry;
 mod json;
 mod lines;
 mod rest;
@@ -20,7 +21,7 @@ use crate::connect::connect;
 use crate::error::ToolError;
 use crate::escapes::unescape;
 use crate::options::{self, Options, Run};
-use crate::report::{Report, counted};
+use crate::report::{Report, counted, note};
 use encoders::SubjectArgs;
 use lines::LineReader;
 use rest::Rest;
@@ -43,6 +44,9 @@ pub struct ProduceArgs {
     #[arg(long, value_name = "TEXT", allow_negative_numbers = true)]
     key: Option<String>,
     /// Reads the lines of `ottla consume --json`, and keeps their keys, values, headers, timestamps and partitions.
+    ///
+    /// A line is refused if its schema id means something else in the target's registry. The command fails if a
+    /// partition then holds only records that are older than the topic's `retention.ms`.
     #[arg(long, conflicts_with_all = ["key_separator", "headers_separator", "null_marker"])]
     from_json: bool,
     /// With --from-json, chooses each record's partition by its key, instead of using the partition in the input.
@@ -87,6 +91,9 @@ pub struct Produced {
     /// After an error or a signal, the input lines that were not written, or may not have been.
     #[serde(skip_serializing_if = "Option::is_none")]
     rest: Option<Rest>,
+    /// The written partitions that hold only records older than `retention.ms`, which the broker is about to delete.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    expired_partitions: Vec<i32>,
 }
 
 /// The records that were written to a partition.
@@ -107,20 +114,34 @@ impl Run for ProduceArgs {
         let accumulator = Accumulator::new(self.compression, self.batch_size, self.partition);
         let sender = Sender::start(cluster, &self.topic, self.acks, accumulator).await?;
         let produced =
-            |Written { partition, records, first_offset }| ProducedPartition { partition, records, first_offset };
+            |Written { partition, records, first_offset, .. }| ProducedPartition { partition, records, first_offset };
         let mut signals = crate::interruption::take_over();
         let stop = async { ToolError::Interrupted(format!("interrupted by {}", signals.requested().await)) };
+        let started = host::clock::now();
         let delivery = sender.run(source, stop).await;
+        let mut expired_partitions = Vec::new();
+        if self.from_json && delivery.failure.is_none() {
+            match expiry::expired_partitions(options, &self.topic, &delivery.written, started).await {
+                Ok(expired) => expired_partitions = expired,
+                // The records are written. A failure would make a script write them a second time.
+                Err(error) => note(format!("warning: cannot check whether retention.ms keeps the records: {error}")),
+            }
+        }
         let rest = delivery.failure.is_some().then(|| Rest::of(&delivery));
         let partitions: Vec<_> = delivery.written.into_iter().map(produced).collect();
         let records: u64 = partitions.iter().map(|partition| partition.records).sum();
         let mut text = format!("{}: {} written\n", self.topic, counted(records, "record"));
         text.extend(rest.as_ref().map(Rest::text));
+        let has_expired = !expired_partitions.is_empty();
+        if has_expired {
+            text += &expiry::text(&self.topic, &expired_partitions);
+        }
         let error = delivery.failure.map(|(error, line)| match line {
             Some(line) => error.context(format!("line {line} is refused")),
             None => error,
         });
-        Ok(Report::new(text, &Produced { topic: self.topic, records, partitions, rest }).ended_by(error))
+        let produced = Produced { topic: self.topic, records, partitions, rest, expired_partitions };
+        Ok(Report::new(text, &produced).failed_if(has_expired).ended_by(error))
     }
 }
 

@@ -1,11 +1,14 @@
-//! Encodes the keys and values of `ottla produce` with the schemas of subjects.
+//! Encodes the keys and values of `ottla produce` with the schemas of subjects. A copy without a subject keeps its bytes,
+//! and so its schema id, which must mean the same in the target's registry.
 
 use std::sync::Once;
 use std::time::Duration;
 
 use client::cluster::Cluster;
 use client::producer::NewRecord;
-use decoding::{Encoder, Stored};
+use decoding::{
+    Decoded, Decoder, Detail, EncodeError, Encoder, MAX_DECODED_BYTES, SchemaError, SchemaRegistry, Stored, Undecoded,
+};
 
 use super::json::JsonLine;
 use crate::consume::sides::Side;
@@ -20,7 +23,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The options that choose schemas.
 #[derive(Debug, clap::Args)]
-#[command(group = clap::ArgGroup::new("subjects").args(["key_subject", "value_subject"]).multiple(true))]
+#[command(group = clap::ArgGroup::new("schemas").args(["key_subject", "value_subject", "from_json"]).multiple(true))]
 pub struct SubjectArgs {
     /// Reads values as JSON, and encodes them with the schema of this subject, such as orders-value.
     #[arg(long, value_name = "SUBJECT")]
@@ -40,15 +43,15 @@ pub struct SubjectArgs {
     /// The Protobuf message type of the keys; by default, the first message in the schema.
     #[arg(long, value_name = "NAME", requires = "key_subject")]
     key_message: Option<String>,
-    /// The schema registry that has the subjects; by default, the cluster's built-in registry.
-    #[arg(long, value_name = "URL", requires = "subjects", value_parser = url)]
+    /// The schema registry of the topic's consumers; by default, the cluster's built-in registry.
+    #[arg(long, value_name = "URL", requires = "schemas", value_parser = url)]
     schema_registry: Option<String>,
 }
 
 impl SubjectArgs {
     pub async fn load(&self, cluster: &Cluster, topic: &str) -> Result<Encoders, ToolError> {
         let registry = RegistryClient::new(self.schema_registry.as_deref(), cluster);
-        let mut encoders = Encoders::default();
+        let mut encoders = Encoders { registry: Some(registry.schemas(topic)), ..Encoders::default() };
         for (side, subject, version, message) in [
             (Side::Key, &self.key_subject, self.key_version, &self.key_message),
             (Side::Value, &self.value_subject, self.value_version, &self.value_message),
@@ -75,6 +78,8 @@ pub struct Encoders {
     sides: Vec<(Side, Encoder, Once)>,
     /// The topic's subject for values, if it has one although the values are not being encoded.
     unused_subject: Option<(String, Once)>,
+    /// The registry with which the topic's consumers decode.
+    registry: Option<SchemaRegistry>,
 }
 
 impl Encoders {
@@ -83,7 +88,11 @@ impl Encoders {
     }
 
     pub fn encodes_values(&self) -> bool {
-        self.sides.iter().any(|(side, ..)| *side == Side::Value)
+        self.encodes(Side::Value)
+    }
+
+    fn encodes(&self, side: Side) -> bool {
+        self.sides.iter().any(|(own, ..)| *own == side)
     }
 
     /// Encodes a record with the chosen schemas, and calls `visit` with the result. `json` is the input line, with
@@ -95,12 +104,27 @@ impl Encoders {
         visit: impl FnOnce(NewRecord<'_>),
     ) -> Result<(), String> {
         self.warn_if_plain(&record);
+        for side in Side::BOTH {
+            if let (Some((json, line)), Some(stored)) = (json, stored(&record, side))
+                && json.has_schema_id(side)
+                && !self.encodes(side)
+            {
+                self.check_meaning(side, stored, json.decoded(line, side))?;
+            }
+        }
         let mut encoded = [None, None];
         for (side, encoder, warning) in &self.sides {
             let (name, stored) = (side.name(), stored(&record, *side));
             let bytes = match (json.and_then(|(json, line)| json.decoded(line, *side)), stored) {
+                (Some(decoded), None) if decoded.text == "null" => continue,
+                (Some(_), None) if json.is_some_and(|(_, line)| is_null(line, *side)) => {
+                    return Err(format!(
+                        "`{name}` is null, but `decoded_{name}` is not: remove `decoded_{name}` to write a null, or set \
+                         `{name}` to \"\" to encode `decoded_{name}`"
+                    ));
+                }
                 (Some(decoded), _) => {
-                    let bytes = encoder.encode_copy(&decoded, stored);
+                    let bytes = self.encode_copy(encoder, &decoded, stored);
                     if let (Ok(_), Some(former)) = (&bytes, &decoded.types.name)
                         && !encoder.has_type(former)
                     {
@@ -125,6 +149,48 @@ impl Encoders {
         Ok(())
     }
 
+    fn encode_copy(
+        &self,
+        encoder: &Encoder,
+        copy: &Decoded,
+        stored: Option<Stored<'_>>,
+    ) -> Result<Vec<u8>, EncodeError> {
+        let bytes = encoder.encode_copy(copy, stored)?;
+        // The encoder knows only the subject's schema. If the original has an earlier version of it, only the registry
+        // can show which decimals it has.
+        if let Some(stored) = stored
+            && stored.split().is_some_and(|(_, payload)| !bytes.ends_with(&payload))
+            && let Ok(Some(original)) = self.decode(stored)
+        {
+            decoding::check_not_rounded(&original.text, &copy.text)?;
+        }
+        Ok(bytes)
+    }
+
+    /// Checks that the topic's consumers will read the stored bytes as those of the source did, which is `at_source`.
+    fn check_meaning(&self, side: Side, stored: Stored<'_>, at_source: Option<Decoded>) -> Result<(), String> {
+        let name = side.name();
+        let problem = match self.decode(stored) {
+            Ok(None) | Err(Undecoded::Schema(_, SchemaError::NoRegistry)) => return Ok(()),
+            Ok(Some(here)) if at_source.is_none_or(|at_source| here.is_same_as(&at_source)) => return Ok(()),
+            Ok(Some(here)) => {
+                let of_type = here.types.name.map(|name| format!("the {name:.100} ")).unwrap_or_default();
+                format!("decodes the {name} as {of_type}{:.200}, which is not what the line says", here.text)
+            }
+            Err(error) => format!("cannot decode the {name} ({error})"),
+        };
+        Err(format!(
+            "the target's schema registry {problem}: encode it with --{name}-subject, name the right registry with \
+             --schema-registry, or keep the bytes by saving the records with `consume --{name}-as raw`"
+        ))
+    }
+
+    /// Decodes a key or value with the target's registry. Blocks while a new schema is downloaded.
+    fn decode(&self, stored: Stored<'_>) -> Result<Option<Decoded>, Undecoded> {
+        let Some(registry) = &self.registry else { return Ok(None) };
+        Decoder::Auto.decode(stored, MAX_DECODED_BYTES, Detail::Branches, |id| registry.load(id))
+    }
+
     fn warn_if_plain(&self, record: &NewRecord<'_>) {
         if let Some((subject, warning)) = &self.unused_subject
             && stored(record, Side::Value).is_some_and(|value| value.split().is_none())
@@ -137,6 +203,11 @@ impl Encoders {
             });
         }
     }
+}
+
+/// Returns true if a line of JSON has an explicit null as its key or value.
+fn is_null(line: &[u8], side: Side) -> bool {
+    decoding::member(&String::from_utf8_lossy(line), side.name()).is_some_and(|text| text == "null")
 }
 
 fn stored<'a>(record: &NewRecord<'a>, side: Side) -> Option<Stored<'a>> {

@@ -29,10 +29,8 @@ pub struct JsonLine {
     key_branches: Option<BTreeMap<String, String>>,
     value_type: Option<String>,
     value_branches: Option<BTreeMap<String, String>>,
-    #[serde(rename = "key_schema_id")]
-    _key_schema_id: Option<IgnoredAny>,
-    #[serde(rename = "value_schema_id")]
-    _value_schema_id: Option<IgnoredAny>,
+    key_schema_id: Option<IgnoredAny>,
+    value_schema_id: Option<IgnoredAny>,
     #[serde(rename = "topic")]
     _topic: Option<IgnoredAny>,
     #[serde(rename = "offset")]
@@ -86,6 +84,14 @@ impl JsonLine {
             return Err("it is not a JSON object".to_owned());
         }
         serde_json::from_slice(line).map_err(|error| error.to_string().replace(" at line 1 column ", " at column "))
+    }
+
+    /// Returns true if the key or value was decoded with a schema.
+    pub fn has_schema_id(&self, side: Side) -> bool {
+        match side {
+            Side::Key => self.key_schema_id.is_some(),
+            Side::Value => self.value_schema_id.is_some(),
+        }
     }
 
     /// Returns the decoded key or value, if the line has one. It is taken verbatim from `line`, the original text,

@@ -26,6 +26,7 @@ mod moves;
 mod names;
 mod openness;
 mod password;
+mod pipe;
 mod produce;
 mod records;
 mod recovery;

@@ -44,12 +44,14 @@ pub struct Fetched {
 
 impl Fetched {
     /// Calls `visit` for each record in `range`, skipping transaction markers and records of aborted transactions.
+    /// Returns the number of aborted records in `range`.
     ///
     /// # Errors
     /// The records are corrupt.
-    pub fn visit(self, visit: &mut impl FnMut(ConsumedRecord<'_>)) -> Result<(), ClientError> {
+    pub fn visit(self, visit: &mut impl FnMut(ConsumedRecord<'_>)) -> Result<u64, ClientError> {
         let Self { partition, range, records, aborted } = self;
         let mut aborted = AbortedTransactions::new(aborted);
+        let mut aborted_records = 0;
         for batch in Batches::new(&records) {
             let batch = match batch {
                 // Ignore a partial last batch: the broker may cut it off at the fetch size limit.
@@ -60,7 +62,14 @@ impl Fetched {
             if batch.base_offset().0 >= range.end {
                 break;
             }
-            if aborted.contains(&batch) || batch.is_control() {
+            let is_aborted = aborted.contains(&batch);
+            if batch.is_control() {
+                continue;
+            }
+            if is_aborted {
+                // Count the offsets, so that the batch need not be decompressed. It may have been emptied by compaction.
+                let offsets = batch.next_offset().0.min(range.end) - batch.base_offset().0.max(range.start);
+                aborted_records += u64::try_from(offsets.min(batch.count().into())).unwrap_or(0);
                 continue;
             }
             let visit_in_range = |record: Record<'_>| {
@@ -78,7 +87,7 @@ impl Fetched {
             let visited = batch.check_crc().and_then(|()| for_each_record(&batch, MAX_BATCH_BYTES, visit_in_range));
             visited.map_err(|error| damaged(&partition, error))?;
         }
-        Ok(())
+        Ok(aborted_records)
     }
 }
 
@@ -170,7 +179,7 @@ mod tests {
         let mut values = Vec::new();
         let mut visit =
             |record: ConsumedRecord<'_>| values.push((record.offset, record.record.value.unwrap().to_vec()));
-        fetched.visit(&mut visit).unwrap();
+        assert_eq!(fetched.visit(&mut visit).unwrap(), 1);
         let expected = [(1, b"a"), (3, b"b"), (5, b"c"), (7, b"d")];
         assert_eq!(values, expected.map(|(offset, value)| (offset, value.to_vec())));
     }

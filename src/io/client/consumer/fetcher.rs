@@ -51,6 +51,7 @@ pub struct Fetcher {
     is_stale: bool,
     /// The position to reset to when the fetch offset is beyond the end of a partition.
     restart: Position,
+    aborted_records: u64,
 }
 
 /// The fetch state of a partition.
@@ -103,6 +104,7 @@ impl Fetcher {
             tasks: JoinSet::new(),
             is_stale: true,
             restart: Position::Latest,
+            aborted_records: 0,
         }
     }
 
@@ -129,6 +131,11 @@ impl Fetcher {
     /// Returns, for each partition, the offset of the first record that [`Fetcher::next`] has not visited yet.
     pub fn positions(&self) -> BTreeMap<TopicPartition, i64> {
         self.partitions.iter().map(|(key, partition)| (key.clone(), partition.next_offset)).collect_map()
+    }
+
+    /// Returns how many records [`Fetcher::next`] has left out because their transactions were aborted.
+    pub fn aborted_records(&self) -> u64 {
+        self.aborted_records
     }
 
     /// Replaces the set of partitions to fetch. Each is read from its offset in `positions`, with no end offset.
@@ -175,7 +182,7 @@ impl Fetcher {
         // Prefetch, so that the leader reads the next records while these are visited.
         self.send().await?;
         for fetched in fetched {
-            fetched.visit(&mut visit)?;
+            self.aborted_records += fetched.visit(&mut visit)?;
         }
         Ok(if self.partitions.is_empty() { Progress::Ended } else { Progress::Continues })
     }

@@ -15,7 +15,8 @@ use kafka_protocol::messages::{
     DescribeConfigsRequest, InitProducerIdRequest, MetadataRequest, ProduceRequest, ProduceResponse,
 };
 use model::acl::AclOperation;
-use model::{ErrorCode, ProducerEpoch, ProducerId};
+use model::batch::Batch;
+use model::{ErrorCode, ProducerEpoch, ProducerId, Timestamp};
 use sorting::{Collect as _, Order as _};
 
 use super::NewRecord;
@@ -81,6 +82,8 @@ pub struct Written {
     pub records: u64,
     /// The offset of the first record.
     pub first_offset: i64,
+    /// The newest timestamp that the records were sent with.
+    pub max_timestamp: Timestamp,
 }
 
 /// What has become of the records of an [`Input`], by their numbers.
@@ -372,8 +375,11 @@ impl<I: Input> Sender<I> {
                 Ok(first_offset) => {
                     self.waiting_since.remove(&partition);
                     self.accumulator.acknowledge(&batch);
-                    let written = Written { partition, records: 0, first_offset };
-                    self.written.entry(partition).or_insert(written).records += batch.numbers.len() as u64;
+                    let max_timestamp = Batch::first(&batch.bytes).map_or(Timestamp::NONE, |it| it.max_timestamp());
+                    let first = Written { partition, records: 0, first_offset, max_timestamp };
+                    let written = self.written.entry(partition).or_insert(first);
+                    written.records += batch.numbers.len() as u64;
+                    written.max_timestamp = written.max_timestamp.max(max_timestamp);
                 }
                 Err(error) => self.handle_failure(partition, batch, error),
             }

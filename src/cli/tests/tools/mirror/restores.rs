@@ -1,15 +1,10 @@
 //! A mirror whose source is restored from a snapshot, and healthy sources that must not be mistaken for such a one.
 
-use client::cluster::CoordinatorType::Transaction;
-use client::protocol::{string, topic_name};
-use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use kafka_protocol::messages::{EndTxnRequest, InitProducerIdRequest, ProduceRequest, RequestHeader, TransactionalId};
+use client::protocol::string;
+use kafka_protocol::messages::{EndTxnRequest, RequestHeader, TransactionalId};
 use kafka_protocol::protocol::{Encodable, Request};
-use model::batch::{BatchBuilder, BatchSettings};
-use model::{ProducerEpoch, ProducerId, Sequence};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
-use tools::queries::Options;
 
 use super::super::test_port::free_port;
 use super::{Shell, mirrored};
@@ -43,32 +38,9 @@ async fn mirror_of(source: &Shell) -> Shell {
 
 /// Commits one record to the topic `t` in a transaction, and waits until its marker is written.
 async fn commit(source: &Shell, value: &str) {
-    let options = Options { bootstrap_server: vec![source.address()], ..Options::default() };
-    let mut cluster = tools::queries::connect(&options).await.unwrap();
-    let id = TransactionalId(string("writer"));
-    let init =
-        InitProducerIdRequest::default().with_transactional_id(Some(id.clone())).with_transaction_timeout_ms(60_000);
-    let producer = cluster.call_coordinator(Transaction, "writer", &init, |it| it.error_code).await.unwrap();
-    let mut batch = BatchBuilder::new(BatchSettings {
-        producer_id: ProducerId(producer.producer_id.0),
-        producer_epoch: ProducerEpoch(producer.producer_epoch),
-        base_sequence: Sequence(0),
-        is_transactional: true,
-        ..BatchSettings::default()
-    });
-    batch.append(None, Some(value.as_bytes()), &[], host::clock::now());
-    let topic = client::leaders::topics(&mut cluster, &["t".to_owned()]).await.unwrap().remove(0);
-    let records = PartitionProduceData::default().with_records(Some(batch.build().unwrap()));
-    let data = TopicProduceData::default().with_name(topic_name("t")).with_topic_id(topic.topic_id);
-    let produce = ProduceRequest::default()
-        .with_transactional_id(Some(id.clone()))
-        .with_acks(-1)
-        .with_timeout_ms(30_000)
-        .with_topic_data(vec![data.with_partition_data(vec![records])]);
-    let produced = cluster.call_until_loaded(1, &produce, |it| it.responses[0].partition_responses[0].error_code).await;
-    assert_eq!(produced.unwrap().responses[0].partition_responses[0].error_code, 0);
+    let producer = crate::pipe::begin_transaction(source, value).await;
     let end = EndTxnRequest::default()
-        .with_transactional_id(id)
+        .with_transactional_id(TransactionalId(string("writer")))
         .with_producer_id(producer.producer_id)
         .with_producer_epoch(producer.producer_epoch)
         .with_committed(true);
