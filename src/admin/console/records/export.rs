@@ -1,5 +1,6 @@
 //! Exports the records that a search finds, in the format of `ottla consume --json`. Before the download, a page tells
-//! the user what the file will contain.
+//! the user what the file will contain. The file has only committed records, because `ottla produce --from-json` would
+//! turn aborted ones into committed ones.
 
 use host::clock::monotonic;
 use maud::html;
@@ -29,15 +30,17 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<Content, Failure> {
     let (Origin::Position(until), false) = (&search.origin, search.is_forward) else {
         return Err(Failure::invalid("an export ends before an offset or a time, not at a page of a search"));
     };
-    let (found, schemas) = super::run(visit, &search).await?;
+    let (mut found, schemas) = super::run(visit, &search).await?;
+    let count = |outcome| found.records.iter().filter(|record| record.outcome == outcome).count();
+    let [aborted, pending, unchecked] = [Outcome::Aborted, Outcome::Pending, Outcome::Unknown].map(count);
+    found.records.retain(|record| record.outcome == Outcome::Committed);
     let lines = lines(topic, &search, &found);
     let is_cut = found.older.is_some() || lines.len() < found.records.len();
     if request.parameter("download").is_some() {
-        let suffix = if is_cut || !found.unavailable.is_empty() { "-partial" } else { "" };
+        let is_partial = is_cut || pending > 0 || unchecked > 0 || !found.unavailable.is_empty();
+        let suffix = if is_partial { "-partial" } else { "" };
         return Ok(Content::File { name: format!("{topic}{suffix}.jsonl"), body: lines.concat().into() });
     }
-    let is_uncommitted = |outcome| matches!(outcome, Outcome::Aborted | Outcome::Pending);
-    let uncommitted = found.records.iter().take(lines.len()).filter(|it| is_uncommitted(it.outcome)).count();
     let (parameters, bytes) = (layout::parameters(request, &[]), lines.iter().map(Vec::len).sum::<usize>());
     let needs_url = visit.console.registry.is_some() && schemas.values().any(Result::is_ok);
     let back = link("/records", &parameters);
@@ -53,9 +56,19 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<Content, Failure> {
                 (format::bytes(MAX_BYTES as i64)) " or the time limit of a search. The command has no limits."
             }))
         }
-        @if uncommitted > 0 {
+        @if aborted > 0 {
+            p.body { "The file leaves out " (format::counted(aborted, "record")) " of aborted transactions." }
+        }
+        @if pending > 0 {
             (layout::notice(Tone::Warn, html! {
-                "The file has " (format::counted(uncommitted, "record")) " that read_committed consumers do not get."
+                "The file lacks " (format::counted(pending, "record")) " in or after an open transaction. "
+                "Export again when the transaction has ended."
+            }))
+        }
+        @if unchecked > 0 {
+            (layout::notice(Tone::Warn, html! {
+                "The file lacks " (format::counted(unchecked, "record")) " that could not be checked for aborted "
+                "transactions in time. The command has no time limit."
             }))
         }
         (super::undecoded(&found))

@@ -61,7 +61,7 @@ async fn the_tail_has_only_what_was_produced_since() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn records_of_open_and_aborted_transactions_are_marked() {
+async fn records_of_open_and_aborted_transactions_are_marked_and_not_exported() {
     let (_dir, running, console) = start(&[("transaction.state.log.num.partitions", "1")]).await;
     begin_transaction(&mut connect(&console).await).await;
     let marks = async || {
@@ -69,9 +69,17 @@ async fn records_of_open_and_aborted_transactions_are_marked() {
         [">pending<", ">aborted<", ">unchecked<", "<time>"].map(|mark| page.matches(mark).count())
     };
     assert_eq!(marks().await, [2, 0, 0, 2]);
+    let export = async || get(&console, request("/export", &[("topic", "orders")], None)).await.1;
+    assert!(export().await.contains("The file lacks 2 records in or after an open transaction"));
+    let file = console.page(request("/export", &[("topic", "orders"), ("download", "on")], None)).await.unwrap();
+    assert!(file.headers[0].1.contains("orders-partial.jsonl"), "{:?}", file.headers);
+    assert!(exported(&console, &[("topic", "orders")]).await.is_empty());
     send(&console, "/terminate", &[("id", TRANSACTIONAL_ID)]).await;
     send(&console, "/produce", &[("topic", "orders"), ("value", "plain")]).await;
     assert_eq!(marks().await, [0, 2, 0, 3]);
+    assert!(export().await.contains("The file leaves out 2 records of aborted transactions"));
+    let lines = exported(&console, &[("topic", "orders")]).await;
+    assert!(lines.len() == 1 && lines[0]["value"] == "plain", "{lines:?}");
     running.stop().await.unwrap();
 }
 
