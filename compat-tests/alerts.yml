@@ -111,3 +111,17 @@ tests:
       - {series: 'ottla_build_info{namespace="single", instance="new"}', values: _x4 1+0x40}
     promql_expr_test:
       - {expr: *paged, eval_time: 20m, exp_samples: []}
+
+  - name: one node stays above four fifths of its memory, one only touches them, and one has no limit
+    interval: 1m
+    input_series:
+      - {series: 'ottla_memory_limit_bytes{instance="full"}', values: 1000+0x10}
+      - {series: 'ottla_memory_unreclaimable_bytes{instance="full"}', values: 500 810+0x9}
+      - {series: 'ottla_memory_limit_bytes{instance="burst"}', values: 1000+0x10}
+      - {series: 'ottla_memory_unreclaimable_bytes{instance="burst"}', values: 500 900 790+0x8}
+      - {series: 'process_resident_memory_bytes{instance="unlimited"}', values: 5000+0x10}
+    promql_expr_test:
+      - expr: group by (instance) (last_over_time(ALERTS{alertstate="firing", alertname="MemoryRunningOut"}[1h]))
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{instance="full"}', value: 1}

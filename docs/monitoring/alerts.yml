@@ -149,6 +149,14 @@ groups:
           runbook: docs/monitoring/runbooks.md#lastingfailure
           summary: "{{ $labels.instance }} keeps failing: {{ $labels.kind }}"
           description: Its log and `ottla cluster health` give the cause.
+      - alert: MemoryRunningOut
+        expr: ottla_memory_unreclaimable_bytes / ottla_memory_limit_bytes >= 0.8
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/monitoring/runbooks.md#memoryrunningout
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit"
+          description: The page cache is not counted. The kernel kills the node at the limit.
       - alert: CertificateExpiresSoon
         expr: ottla_certificate_expiry_timestamp_seconds - time() < 28 * 86400
         for: 5m

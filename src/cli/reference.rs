@@ -3,6 +3,7 @@
 mod commands;
 mod configuration;
 mod man_page;
+mod memory;
 mod metrics;
 
 use std::fmt::Write as _;
@@ -15,6 +16,7 @@ fn the_reference_is_current() {
     for (path, text) in [
         ("docs/reference/commands.md", markdown(commands::page())),
         ("docs/reference/configuration.md", markdown(configuration::page())),
+        ("docs/reference/memory.md", markdown(memory::page())),
         ("docs/reference/metrics.md", markdown(metrics::page())),
         ("scripts/dist/ottla.1", format!(".\\\" {GENERATED}\n{}", man_page::page())),
     ] {

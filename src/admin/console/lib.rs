@@ -70,8 +70,8 @@ const ASSETS: [(&str, &str, &str); 3] = [
 /// The maximum number of pages that are rendered at once. Most pages wait for brokers, so the limit is well above the
 /// number of processors. It is still low enough to leave most HTTP connections free for health checks.
 const MAX_PAGES: usize = 32;
-/// The maximum number of concurrent searches for records, which hold fetched batches in memory.
-const MAX_SEARCHES: usize = 4;
+/// The memory of a search for records: its fetched batches and its matches. It decides how many searches run at once.
+const SEARCH_BYTES: usize = 32 << 20;
 /// The maximum time that a request waits for a free slot when [`MAX_PAGES`] pages are being rendered.
 const MAX_WAIT: Duration = Duration::from_secs(10);
 const TIMEOUT: Duration = Duration::from_secs(9);
@@ -122,7 +122,7 @@ impl Console {
             paces: replication::Paces::default(),
             timeout: TIMEOUT,
             pages: Semaphore::new(MAX_PAGES),
-            searches: Semaphore::new(MAX_SEARCHES),
+            searches: Semaphore::new((host::memory::Pool::Searches.bytes() / SEARCH_BYTES).max(1)),
         }
     }
 

@@ -24,6 +24,7 @@ pub const REMOTE_STORAGE_OPTIONS: &str = "ottla.remote.storage.options.";
 /// The plug-in whose objects Ottla reads and writes.
 pub const AIVEN_STORAGE_MANAGER: &str = "io.aiven.kafka.tieredstorage.RemoteStorageManager";
 
+const CACHE_BYTES: &str = "ottla.remote.storage.cache.bytes";
 const MIB: u64 = 1 << 20;
 
 /// Where and how a broker stores remote segments.
@@ -46,8 +47,8 @@ pub struct RemoteStoreConfig {
     pub part_bytes: u64,
     /// The limit for all uploads of this broker together.
     pub upload_bytes_per_second: Option<u64>,
-    /// The memory for downloaded batches, indexes and manifests.
-    pub cache_bytes: u64,
+    /// The memory for downloaded batches, indexes and manifests, if it is configured.
+    pub cache_bytes: Option<u64>,
     /// How far downloads run ahead of a reader.
     pub read_ahead_bytes: u64,
     /// The time for which a request may make no progress.
@@ -148,7 +149,10 @@ impl RemoteStoreConfig {
                 plug_in.full("key.prefix")
             )));
         }
-        let cache_bytes = own_number(resolved, "ottla.remote.storage.cache.bytes", aiven::cache_bytes(&plug_in)?)?;
+        let mut cache_bytes = aiven::cache_bytes(&plug_in)?;
+        if resolved.raw.contains_key(CACHE_BYTES) {
+            cache_bytes = Some(own_number(resolved, CACHE_BYTES, None)?);
+        }
         let attempt_ms = plug_in.number("storage.s3.api.call.attempt.timeout", 1..=i64::MAX as u64)?;
         let timeout = Duration::from_millis(own_number(resolved, "ottla.remote.storage.timeout.ms", attempt_ms)?);
         let call_ms = plug_in.number("storage.s3.api.call.timeout", 1..=i64::MAX as u64)?;

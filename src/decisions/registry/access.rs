@@ -40,6 +40,10 @@ pub trait Caller {
     /// Returns true if the request may use this much memory in total. The memory stays reserved until the request ends.
     fn has_room(&self, bytes: usize) -> bool;
 
+    /// Returns the memory of the state beyond which no version is added. Records that are already stored are always
+    /// loaded, even if they exceed this limit.
+    fn max_state_bytes(&self) -> usize;
+
     /// Returns the id of the cluster that the caller has reached.
     fn cluster_id(&self) -> String;
 }

@@ -13,10 +13,7 @@ const MAX_PARSED_BYTES: usize = 112 << 20;
 /// name repeats its namespace.
 const EXPANSION: usize = 512;
 
-/// The memory of the state beyond which no version is added. Records that are already stored are always loaded, even if
-/// they exceed this limit.
-const MAX_STATE_BYTES: usize = 256 << 20;
-/// Configs and modes may exceed the limit by this much. Otherwise a full registry could not change its mode, which may
+/// Configs and modes may exceed the limit of the state by this much. Otherwise a full registry could not change its mode, which may
 /// be necessary before a delete.
 const SETTINGS_RESERVE_BYTES: usize = 4 << 20;
 
@@ -65,15 +62,15 @@ fn value_bytes(value: &Value) -> usize {
 }
 
 /// Refuses records that take the state beyond its limit.
-pub(crate) fn check_growth(before: &State, after: &State, records: &[Record]) -> Result<()> {
+pub(crate) fn check_growth(before: &State, after: &State, records: &[Record], max_bytes: usize) -> Result<()> {
     let adds_version = records.iter().any(|record| record.value.is_some() && record.is_of_version());
-    let limit = if adds_version { MAX_STATE_BYTES } else { MAX_STATE_BYTES + SETTINGS_RESERVE_BYTES };
+    let limit = if adds_version { max_bytes } else { max_bytes + SETTINGS_RESERVE_BYTES };
     if after.bytes <= limit || after.bytes <= before.bytes {
         return Ok(());
     }
     Err(Code::TooLarge.with(format!(
         "the registry is full: its schemas may take {} MiB of memory; delete unused subjects permanently",
-        MAX_STATE_BYTES >> 20
+        max_bytes >> 20
     )))
 }
 

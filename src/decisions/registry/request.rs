@@ -152,7 +152,7 @@ impl Request {
         for record in &records {
             after.replay(&record.key, record.value.as_deref(), 0);
         }
-        check_growth(state, &after, &records)?;
+        check_growth(state, &after, &records, caller.max_state_bytes())?;
         if records.iter().any(|record| record.value.is_none()) {
             records.extend(after.upkeep());
         }

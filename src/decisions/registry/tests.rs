@@ -29,6 +29,10 @@ impl Caller for User {
         true
     }
 
+    fn max_state_bytes(&self) -> usize {
+        256 << 20
+    }
+
     fn cluster_id(&self) -> String {
         "the-cluster".to_owned()
     }

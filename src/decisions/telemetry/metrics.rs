@@ -434,6 +434,9 @@ metrics! {
     Counter PROCESS_CPU_SECONDS "process_cpu_seconds_total" "CPU time of the process, in seconds.";
     Gauge PROCESS_RESIDENT_MEMORY "process_resident_memory_bytes" "Resident memory of the process, in bytes.";
     Gauge PROCESS_VIRTUAL_MEMORY "process_virtual_memory_bytes" "Virtual memory of the process, in bytes.";
+    Gauge MEMORY_LIMIT "ottla_memory_limit_bytes" "The memory limit of the node's cgroup, in bytes. Absent without a limit.";
+    Gauge MEMORY_UNRECLAIMABLE "ottla_memory_unreclaimable_bytes"
+        "Memory in that cgroup that cannot be reclaimed, in bytes: heap, kernel and sockets, without the page cache.";
     Gauge PROCESS_OPEN_FDS "process_open_fds" "Open file descriptors.";
     Gauge PROCESS_MAX_FDS "process_max_fds" "Limit for open file descriptors.";
     Gauge PROCESS_START_TIME "process_start_time_seconds" "Start of the process, in seconds since 1970.";

@@ -4,10 +4,16 @@ use std::fmt::Write as _;
 
 use crate::{Kind, Metric, Naming, QUANTILES, Summary};
 
+/// A page is kept in pieces of about this size. One long string would be copied whenever it grows, and could be freed
+/// only after its last byte has been sent.
+const PIECE_BYTES: usize = 60 << 10;
+
 /// The text of a response to a Prometheus scrape.
 #[derive(Debug, Default)]
 pub struct Page {
     naming: Naming,
+    full_pieces: Vec<String>,
+    /// The piece that is being written.
     text: String,
 }
 
@@ -28,7 +34,7 @@ type Labels<'a> = &'a [(&'a str, &'a str)];
 impl Page {
     /// Starts a page that uses this metric naming scheme.
     pub fn new(naming: Naming) -> Self {
-        Self { naming, text: String::new() }
+        Self { naming, ..Self::default() }
     }
 
     /// See [`Naming::label`].
@@ -60,9 +66,21 @@ impl Page {
         self.family(metric).add(&[], value);
     }
 
+    /// Returns the text in pieces, each of whole lines.
+    pub fn into_pieces(mut self) -> Vec<String> {
+        self.end_piece();
+        self.full_pieces
+    }
+
     /// Returns the text.
     pub fn into_text(self) -> String {
-        self.text
+        self.into_pieces().concat()
+    }
+
+    fn end_piece(&mut self) {
+        // The copy has no spare capacity, and the buffer is used again for the next piece.
+        self.full_pieces.push(self.text.clone());
+        self.text.clear();
     }
 }
 
@@ -96,6 +114,9 @@ impl Family<'_> {
     }
 
     fn write(&mut self, suffix: &str, labels: Labels<'_>, quantile: Option<&str>, value: f64) {
+        if self.page.text.len() >= PIECE_BYTES {
+            self.page.end_piece();
+        }
         let text = &mut self.page.text;
         text.push_str(&self.name);
         text.push_str(suffix);
@@ -173,6 +194,20 @@ kafka_server_brokertopicmetrics_bytesin_total 0.5
             "bytesinpersec_count{topic=\"a\"} 2",
         ];
         assert_eq!(lines(Naming::Bitnami), bitnami);
+    }
+
+    #[test]
+    fn a_long_page_is_kept_in_pieces() {
+        let mut page = Page::default();
+        let mut family = page.family(&metrics::BYTES_IN);
+        for number in 0..5_000 {
+            family.add(&[("topic", "t")], f64::from(number));
+        }
+        let pieces = page.into_pieces();
+        assert!(pieces.iter().all(|piece| piece.len() < PIECE_BYTES + 100));
+        let text = pieces.concat();
+        let values = text.lines().skip(2).map(|line| line.rsplit_once(' ').unwrap().1.parse::<i32>().unwrap());
+        assert!(values.eq(0..5_000));
     }
 
     #[test]

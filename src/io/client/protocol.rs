@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use kafka_protocol::messages::{BrokerId, TopicName};
+use kafka_protocol::messages::{BrokerId, FetchResponse, TopicName};
 use kafka_protocol::protocol::StrBytes;
 
 /// Converts text to a protocol string.
@@ -18,6 +18,12 @@ pub fn topic_name(name: &str) -> TopicName {
 /// Converts broker ids to plain integers.
 pub fn node_ids(ids: &[BrokerId]) -> Vec<i32> {
     ids.iter().map(|id| id.0).collect()
+}
+
+/// Returns the size of all records in a Fetch response.
+pub fn record_bytes(response: &FetchResponse) -> usize {
+    let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+    partitions.filter_map(|data| data.records.as_ref()).map(|records| records.len()).sum()
 }
 
 /// Joins values with commas, as in the options of Kafka's tools.

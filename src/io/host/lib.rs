@@ -35,6 +35,7 @@ pub mod clock;
 pub mod environment;
 pub mod fs;
 pub mod limits;
+pub mod memory;
 pub mod net;
 mod os;
 pub mod process;

@@ -80,6 +80,22 @@ pub fn memory() -> Option<u64> {
     *LIMIT
 }
 
+/// The memory of the control group that limits this process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MemoryUsage {
+    /// The limit in bytes. It may have changed since the first call of [`memory`].
+    pub limit: u64,
+    /// The bytes that the kernel cannot reclaim: heaps, kernel structures, socket buffers and files in tmpfs. The kernel
+    /// kills a process when they reach the limit. The page cache is left out, because it fills any limit without harm.
+    pub unreclaimable: u64,
+}
+
+/// Reads the current memory usage; `None` if the process has no memory limit.
+pub fn memory_usage() -> Option<MemoryUsage> {
+    if_simulated!(_ => None);
+    cgroup::memory_usage("/".as_ref())
+}
+
 #[cfg(test)]
 mod tests {
     #[test]

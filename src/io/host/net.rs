@@ -25,11 +25,13 @@ pub struct SocketOptions {
     pub send_buffer_bytes: i32,
     /// `socket.receive.buffer.bytes`; -1 keeps the system's default.
     pub receive_buffer_bytes: i32,
+    /// The limit for the bytes that wait in the send buffer: see [`Stream::limit_unsent`].
+    pub max_unsent_bytes: Option<u32>,
 }
 
 impl Default for SocketOptions {
     fn default() -> Self {
-        Self { listen_backlog: 50, send_buffer_bytes: 102_400, receive_buffer_bytes: 102_400 }
+        Self { listen_backlog: 50, send_buffer_bytes: 102_400, receive_buffer_bytes: 102_400, max_unsent_bytes: None }
     }
 }
 

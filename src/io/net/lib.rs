@@ -36,7 +36,7 @@ mod writer;
 
 pub use connection::Closer;
 pub use frame::Frame;
-pub use limits::{DEFAULT_POOL_BYTES, Limits, SharedLimits};
+pub use limits::{Limits, PoolSizes, SharedLimits};
 pub use memory_pool::Permit;
 pub use registry::{ConnectionCounts, ResponseMemory, Stats};
 pub use server::{BoundListeners, ListenerSpec, Listening, Server};

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use host::memory::Pool;
 
 /// Limits that may change while the server runs. Changes take effect at once.
 pub type SharedLimits = Arc<ArcSwap<Limits>>;
@@ -28,8 +29,6 @@ pub(crate) const INLINE_FILE: u32 = 16 << 10;
 pub(crate) const COPIED_FILE: u32 = 64 << 10;
 /// Interval between checks for idle and stalled connections, and thus the maximum delay in closing them.
 pub(crate) const TICK_MS: u64 = 500;
-/// Memory for unsent responses, and for requests if `queued.max.request.bytes` is not set (Kafka has no limit then).
-pub const DEFAULT_POOL_BYTES: u64 = 256 << 20;
 /// The default of [`Limits::max_handshakes`], if the process has enough memory.
 const MAX_HANDSHAKES: u64 = 10_000;
 /// By default, a listener allows one concurrent TLS handshake for every this many bytes of the process's memory limit.
@@ -41,13 +40,22 @@ fn max_handshakes(memory_limit: Option<u64>) -> usize {
     affordable.min(MAX_HANDSHAKES) as usize
 }
 
+/// The memory of a server that shares its other [`Limits`] with a second server, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PoolSizes {
+    /// Replaces [`Limits::queued_max_request_bytes`].
+    pub requests: u64,
+    /// Replaces [`Limits::response_bytes`].
+    pub responses: u64,
+}
+
 /// Limits on connections, requests and responses.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Limits {
     /// `socket.request.max.bytes`: a connection is closed if a frame's length prefix exceeds this.
     pub socket_request_max_bytes: i32,
-    /// `queued.max.request.bytes`: memory for the requests of all connections; -1 means 256 MiB, not unlimited as in
-    /// Kafka. Read once, at startup.
+    /// `queued.max.request.bytes`: memory for the requests of all connections; -1 means [`Pool::Requests`], not
+    /// unlimited as in Kafka. Read once, at startup.
     ///
     /// The memory is split into three pools. A quarter is for requests of up to 64 KiB. An eighth is set aside for
     /// larger requests of up to 2 MiB. The rest is for all requests above 64 KiB. In each pool, one request at a time
@@ -127,7 +135,7 @@ impl Default for Limits {
             requests_in_flight: 64,
             request_bytes_in_flight: 8 << 20,
             response_bytes_per_connection: 1 << 20,
-            response_bytes: DEFAULT_POOL_BYTES,
+            response_bytes: Pool::Responses.bytes() as u64,
             write_stall_ms: 5_000,
             frame_grace_ms: 2_000,
             frame_bytes_per_second: 64 << 10,
@@ -155,6 +163,6 @@ impl Limits {
 
     /// Returns the size of all memory pools for frames together, in bytes.
     pub(crate) fn request_memory(&self) -> u64 {
-        u64::try_from(self.queued_max_request_bytes).ok().filter(|n| *n > 0).unwrap_or(DEFAULT_POOL_BYTES)
+        u64::try_from(self.queued_max_request_bytes).ok().filter(|n| *n > 0).unwrap_or(Pool::Requests.bytes() as u64)
     }
 }

@@ -16,7 +16,7 @@ use crate::buffer_pool::BufferPool;
 use crate::connection::Shared;
 use crate::connection_rates::ConnectionRates;
 use crate::handshakes::Handshakes;
-use crate::limits::{SharedLimits, TICK_MS};
+use crate::limits::{PoolSizes, SharedLimits, TICK_MS};
 use crate::memory_pool::MemoryPool;
 use crate::responses::Phase;
 
@@ -38,6 +38,7 @@ pub(crate) struct Registry {
     max_partial_bytes: u64,
     /// Memory held by the unsent responses of all connections.
     pub(crate) response_bytes: Arc<AtomicU64>,
+    own_pools: Option<PoolSizes>,
     started: Instant,
     now: AtomicU64,
     inner: Mutex<Inner>,
@@ -93,13 +94,13 @@ pub struct ResponseMemory(pub(crate) Arc<Registry>);
 impl ResponseMemory {
     /// Returns true while [`crate::Limits::response_bytes`] is exceeded.
     pub fn is_exhausted(&self) -> bool {
-        self.0.response_bytes.load(Relaxed) > self.0.limits.load().response_bytes
+        self.0.response_bytes.load(Relaxed) > self.0.max_response_bytes()
     }
 }
 
 impl Registry {
-    pub(crate) fn new(limits: SharedLimits) -> Arc<Self> {
-        let all = limits.load().request_memory();
+    pub(crate) fn new(limits: SharedLimits, own_pools: Option<PoolSizes>) -> Arc<Self> {
+        let all = own_pools.map_or_else(|| limits.load().request_memory(), |pools| pools.requests);
         let small = all / 4;
         let ordinary = all / 8;
         let large = all - small - ordinary;
@@ -114,11 +115,16 @@ impl Registry {
             partial_bytes: AtomicU64::new(0),
             max_partial_bytes: small / 2,
             response_bytes: Arc::default(),
+            own_pools,
             started: host::clock::monotonic(),
             now: AtomicU64::new(1),
             inner: Mutex::default(),
             ended: Notify::new(),
         })
+    }
+
+    fn max_response_bytes(&self) -> u64 {
+        self.own_pools.map_or_else(|| self.limits.load().response_bytes, |pools| pools.responses)
     }
 
     /// Returns the time of a coarse clock in milliseconds. The clock starts at 1, and [`Self::tick`] advances it.
@@ -204,7 +210,7 @@ impl Registry {
         let lacks_memory = self.large.has_waiters()
             || self.small.has_waiters()
             || self.partial_bytes.load(Relaxed) > self.max_partial_bytes;
-        let mut excess_response_bytes = self.response_bytes.load(Relaxed).saturating_sub(limits.response_bytes);
+        let mut excess_response_bytes = self.response_bytes.load(Relaxed).saturating_sub(self.max_response_bytes());
         let all = self.all();
         let mut stalled = Vec::new();
         for connection in &all {

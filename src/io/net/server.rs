@@ -12,7 +12,7 @@ use tls::ServerTls;
 
 use crate::Service;
 use crate::acceptor::Acceptor;
-use crate::limits::{SharedLimits, TICK_MS};
+use crate::limits::{PoolSizes, SharedLimits, TICK_MS};
 use crate::registry::{ConnectionCounts, Registry, ResponseMemory, Stats};
 use crate::responses::Phase;
 
@@ -35,12 +35,14 @@ pub struct BoundListeners {
     sockets: Vec<(ListenerSpec, BoundSocket)>,
     addresses: Vec<SocketAddr>,
     limits: SharedLimits,
+    own_pools: Option<PoolSizes>,
 }
 
 /// Listeners that clients can connect to. The connections wait in the backlog.
 pub struct Listening {
     acceptors: Vec<Acceptor>,
     limits: SharedLimits,
+    own_pools: Option<PoolSizes>,
 }
 
 /// A running server. Once it is dropped, no new connections are accepted, but existing ones stay open.
@@ -62,7 +64,13 @@ impl BoundListeners {
         };
         let sockets: Vec<_> = specs.iter().map(bind).collect::<io::Result<_>>()?;
         let addresses = sockets.iter().map(|(_, socket)| socket.local_addr()).collect();
-        Ok(Self { sockets, addresses, limits })
+        Ok(Self { sockets, addresses, limits, own_pools: None })
+    }
+
+    /// Sizes the memory for requests and responses independently of the shared limits.
+    #[must_use]
+    pub fn with_pools(self, pools: PoolSizes) -> Self {
+        Self { own_pools: Some(pools), ..self }
     }
 
     /// Returns the bound addresses, in the order of the specs.
@@ -81,6 +89,7 @@ impl BoundListeners {
         Ok(Listening {
             acceptors: self.sockets.into_iter().map(listen).collect::<io::Result<_>>()?,
             limits: self.limits,
+            own_pools: self.own_pools,
         })
     }
 }
@@ -92,7 +101,7 @@ fn with_name(spec: &ListenerSpec, error: &io::Error) -> io::Error {
 impl Listening {
     /// Starts to accept connections and passes their requests to `service`.
     pub fn serve<S: Service>(self, service: Arc<S>) -> Server {
-        let registry = Registry::new(self.limits);
+        let registry = Registry::new(self.limits, self.own_pools);
         let tasks = Essential::default();
         let mut accepting = JoinSet::new();
         for acceptor in self.acceptors {

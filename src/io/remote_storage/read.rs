@@ -41,15 +41,12 @@ impl RemoteStore {
         if last == 0 || self.0.cache.contains((segment.id, Piece::Block(last - 1))) {
             self.read_ahead(segment, &manifest, last + 1);
         }
+        // Copy the range instead of slicing it. A slice would keep its whole block in memory after the cache has dropped
+        // the block, and no pool would count that memory.
         let mut joined = Vec::new();
         for (block, content) in (first..).zip(blocks) {
             let (bytes, whole) = (content.await?.into_bytes(), manifest.original(block));
             let wanted = (start.max(whole.start) - whole.start) as usize..(end.min(whole.end) - whole.start) as usize;
-            // Copy a small range instead of slicing it. A slice would keep its whole block in memory after the cache
-            // has dropped the block.
-            if first == last && wanted.len() >= bytes.len() / 4 {
-                return Ok(bytes.slice(wanted));
-            }
             joined.reserve_exact((end - start) as usize - joined.len());
             joined.extend_from_slice(&bytes[wanted]);
         }
@@ -110,7 +107,9 @@ impl RemoteStore {
     fn block(&self, segment: &RemoteSegment, manifest: &Manifest, block: u64) -> Download {
         let (whole, is_compressed) = (manifest.original(block), manifest.compressed_ends.is_some());
         let len = (whole.end - whole.start) as usize;
-        self.download(segment, LOG, Some(manifest.stored(block)), move |key, bytes| {
+        let stored = manifest.stored(block);
+        let needed_bytes = if is_compressed { len + (stored.end - stored.start) as usize } else { len };
+        let download = self.download(segment, LOG, Some(stored), move |key, bytes| {
             if !is_compressed {
                 return Ok(Content::Bytes(bytes));
             }
@@ -119,6 +118,11 @@ impl RemoteStore {
                 Ok(chunk) => Err(StoreError::corrupt(key, format!("chunk {block} has {} of {len} bytes", chunk.len()))),
                 Err(error) => Err(StoreError::corrupt(key, format!("chunk {block}: {error}"))),
             }
+        });
+        let budget = self.0.downloads.clone();
+        Box::pin(async move {
+            let _memory = budget.reserve(needed_bytes).await;
+            download.await
         })
     }
 

@@ -4,8 +4,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use config::{NodeConfig, REMOTE_STORAGE_URL, RemoteStoreConfig, StoreLocation};
+use config::{NodeConfig, REMOTE_STORAGE_URL, RemoteStoreConfig, StoreCompression, StoreLocation};
 use host::fs;
+use host::memory::{Budget, Pool};
 use host::sync::Mutex;
 use host::task::compiled_once;
 
@@ -27,6 +28,8 @@ pub(crate) struct Shared {
     pub(crate) config: RemoteStoreConfig,
     pub(crate) backend: Box<dyn Backend>,
     pub(crate) cache: Arc<Cache>,
+    /// The memory of running downloads. The cache counts their content only once they have finished.
+    pub(crate) downloads: Budget,
     pub(crate) lookups: Mutex<Lookups>,
     pace: Option<Pace>,
     location: String,
@@ -54,9 +57,15 @@ impl RemoteStore {
         if !config.masks_prefix && !config.prefix.is_empty() {
             location = format!("{location}/{}", config.prefix);
         }
-        let (cache, pace) = (Cache::new(config.cache_bytes), config.upload_bytes_per_second.map(Pace::new));
-        let lookups = Mutex::default();
-        Ok(Some(Self(Arc::new(Shared { config: config.clone(), backend, cache, lookups, pace, location }))))
+        Ok(Some(Self(Arc::new(Shared {
+            config: config.clone(),
+            backend,
+            cache: Cache::new(config.cache_bytes.unwrap_or(Pool::TierCache.bytes() as u64)),
+            downloads: Budget::new(Pool::TierDownloads.bytes()),
+            lookups: Mutex::default(),
+            pace: config.upload_bytes_per_second.map(Pace::new),
+            location,
+        }))))
     }
 
     /// Checks the settings of the store, without contacting or changing the store.
@@ -75,6 +84,18 @@ impl RemoteStore {
     /// Returns true if no store is configured, so that the segments go to a folder that only this broker has.
     pub fn is_private(&self) -> bool {
         matches!(self.0.config.location, StoreLocation::DefaultFolder(_))
+    }
+
+    /// Returns how many uploads fit into `bytes` of memory, but at least one.
+    pub fn uploads_within(&self, bytes: usize) -> usize {
+        let config = &self.0.config;
+        // An upload reads its next part while it sends the previous one.
+        let mut of_one = 2 * config.part_bytes;
+        if config.compression != StoreCompression::Never {
+            // It also holds a chunk before and after compression, and the bytes that did not fit into the last part.
+            of_one += 3 * config.chunk_bytes;
+        }
+        (bytes / of_one as usize).max(1)
     }
 
     /// Uploads a segment, and returns its custom metadata if any is configured. If the call fails or is cancelled, some

@@ -3,13 +3,13 @@
 
 pub mod api;
 mod forms;
+mod pieces;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::fmt;
-use std::io::Write as _;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
@@ -18,12 +18,9 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
-use flate2::Compression;
-use flate2::write::GzEncoder;
 use host::limits::Reserved;
 use host::net::{Listener, Stream};
 use host::task::compiled_once;
-use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::header::{
     ACCEPT, ACCEPT_ENCODING, ALLOW, AUTHORIZATION, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY,
@@ -39,6 +36,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Semaphore;
 
 pub use hyper::StatusCode;
+pub use pieces::Pieces;
 
 /// The maximum number of open connections; further ones wait to be accepted.
 const MAX_CONNECTIONS: usize = 256;
@@ -149,7 +147,7 @@ pub trait Pages: Send + Sync + 'static {
 }
 
 /// The status and content of an HTTP response.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub struct Page {
     /// The HTTP status. With [`StatusCode::UNAUTHORIZED`], the response also asks for Basic authentication. A browser
     /// that requests one of the [`Pages`] is not asked, so that it shows the page instead of its own password dialog.
@@ -158,6 +156,8 @@ pub struct Page {
     pub content_type: &'static str,
     /// The content.
     pub body: Bytes,
+    /// More content, which follows `body`. Only [`Pages`] may have it.
+    pub pieces: Pieces,
     /// Further headers, with names in lower case.
     pub headers: Vec<(&'static str, String)>,
 }
@@ -165,7 +165,7 @@ pub struct Page {
 impl Page {
     /// Returns a page without further headers.
     pub fn new(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Self {
-        Self { status, content_type, body: body.into(), headers: Vec::new() }
+        Self { status, content_type, body: body.into(), pieces: Pieces::default(), headers: Vec::new() }
     }
 
     /// Returns a page that sends the browser on to `location`.
@@ -289,13 +289,13 @@ async fn respond(
     request: hyper::Request<Incoming>,
     is_on_loopback: bool,
     pages: Arc<dyn Pages>,
-) -> Result<Response<Full<Bytes>>, Infallible> {
+) -> Result<Response<Pieces>, Infallible> {
     let accepted = request.headers().get(ACCEPT_ENCODING).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let accepts_gzip = accepted.contains("gzip");
     let is_browser = request.headers().get(ACCEPT).is_some_and(|it| it.as_bytes().starts_with(b"text/html"));
     let is_form = *request.method() == Method::POST && pages.takes_forms(request.uri().path());
     if !is_form && ![Method::GET, Method::HEAD].contains(request.method()) {
-        let mut response = Response::new(Full::default());
+        let mut response = Response::new(Pieces::default());
         *response.status_mut() = StatusCode::METHOD_NOT_ALLOWED;
         response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
         return Ok(response);
@@ -309,9 +309,13 @@ async fn respond(
         Err(page) => Some(page),
     };
     let page = page.unwrap_or_else(|| Page::text(StatusCode::NOT_FOUND, "there is no such page"));
-    let is_compressed = accepts_gzip && page.body.len() >= COMPRESSED_BYTES;
-    let body = if is_compressed { compress(page.body).await } else { page.body };
-    let mut response = Response::new(Full::new(body));
+    let mut body = page.pieces;
+    body.prepend(page.body);
+    let is_compressed = accepts_gzip && body.bytes() >= COMPRESSED_BYTES;
+    if is_compressed {
+        body = host::task::blocking(move || body.compressed()).await.unwrap_or_default();
+    }
+    let mut response = Response::new(body);
     *response.status_mut() = page.status;
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(page.content_type));
@@ -331,15 +335,4 @@ async fn respond(
         headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"Kafka\", charset=\"UTF-8\""));
     }
     Ok(response)
-}
-
-/// Compresses a page on a blocking thread.
-async fn compress(body: Bytes) -> Bytes {
-    let compress = move || {
-        let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-        // Ignore the result: writing to memory cannot fail.
-        let _ = encoder.write_all(&body);
-        encoder.finish().unwrap_or_default()
-    };
-    host::task::blocking(compress).await.unwrap_or_default().into()
 }

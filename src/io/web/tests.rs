@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use flate2::read::GzDecoder;
 use host::clock::monotonic;
+use host::memory::Budget;
 use host::net::{Listener, SocketOptions, Stream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::{COMPRESSED_BYTES, Page, PageFuture, Pages, Request, StatusCode, serve};
+use crate::{COMPRESSED_BYTES, Page, PageFuture, Pages, Pieces, Request, StatusCode, serve};
 
 struct TestPages;
 
@@ -132,4 +133,45 @@ async fn a_client_that_sends_nothing_is_disconnected() {
     let mut response = Vec::new();
     stream.read_to_end(&mut response).await.unwrap();
     assert!(started.elapsed_ms() <= 11_000, "the server should hang up in 11 s, took {} ms", started.elapsed_ms());
+}
+
+/// Serves a page of a thousand numbered pieces, whose memory comes from this budget.
+struct LongPages(Budget);
+
+fn numbered_pieces() -> Vec<String> {
+    (0..1_000).map(|number| format!("{number:999}\n")).collect()
+}
+
+impl Pages for LongPages {
+    fn page(&self, _: Request) -> PageFuture<'_> {
+        Box::pin(async {
+            let pieces = Pieces::new(numbered_pieces(), self.0.reserve(1_000_000).await);
+            Some(Page { pieces, ..Page::new(StatusCode::OK, "text/plain", "") })
+        })
+    }
+}
+
+#[tokio::test]
+async fn a_page_in_pieces_holds_its_memory_until_it_is_sent() {
+    let budget = Budget::new(1_000_000);
+    for encoding in ["identity", "gzip"] {
+        let (mut client, server) = tokio::io::duplex(100);
+        let served = host::task::spawn(crate::answer(server, true, Arc::new(LongPages(budget.clone()))));
+        let request = format!("GET / HTTP/1.1\r\nAccept-Encoding: {encoding}\r\nConnection: close\r\n\r\n");
+        client.write_all(request.as_bytes()).await.unwrap();
+        let mut response = vec![client.read_u8().await.unwrap()];
+        assert!(budget.free_bytes() < budget.capacity(), "{encoding}");
+        client.read_to_end(&mut response).await.unwrap();
+        served.await.unwrap().unwrap();
+        assert_eq!(budget.free_bytes(), budget.capacity(), "{encoding}");
+
+        let end = response.windows(4).position(|window| window == b"\r\n\r\n").unwrap();
+        let mut body = response.split_off(end + 4);
+        assert!(String::from_utf8(response).unwrap().contains(&format!("content-length: {}\r", body.len())));
+        if encoding == "gzip" {
+            let compressed = std::mem::take(&mut body);
+            GzDecoder::new(&compressed[..]).read_to_end(&mut body).unwrap();
+        }
+        assert!(body == numbered_pieces().concat().as_bytes(), "{encoding}");
+    }
 }

@@ -36,6 +36,7 @@ use anyhow::Context as _;
 use client::Pool;
 use config::{METRICS_NAMING, NodeConfig};
 use host::clock::{Instant, monotonic};
+use host::memory::Budget;
 use host::net::{Listener, SocketOptions};
 use host::task::{JoinSet, Worker, on_control_plane, on_data_plane};
 use host::troubles::Trouble;
@@ -148,6 +149,8 @@ struct NodePages {
     pool: Option<Arc<Pool>>,
     /// Held while the metrics are collected, so that only one scrape runs at a time.
     collecting: tokio::sync::Mutex<()>,
+    /// The memory for the pages of metrics that scrapers have not read yet.
+    unsent: Budget,
 }
 
 /// Returns the metric naming scheme (`ottla.metrics.naming`).
@@ -225,10 +228,7 @@ impl web::Pages for NodePages {
                 {
                     Some(web::Page::text(StatusCode::FORBIDDEN, "the metrics are not served through the login proxy"))
                 }
-                "/metrics" => {
-                    let content_type = "text/plain; version=0.0.4; charset=utf-8";
-                    Some(web::Page::new(StatusCode::OK, content_type, self.collect().await))
-                }
+                "/metrics" => Some(self.scrape().await),
                 // Do not report stuck threads if another process has taken over this broker's id. The orchestrator
                 // would restart this broker, which could then take the id back.
                 "/healthy" | "/ready" if self.sources.is_stuck() && !self.sources.is_replaced() => {
@@ -272,11 +272,20 @@ impl NodePages {
             unclean_elections,
             quantiles_since: Mutex::new(monotonic()),
             collecting: Default::default(),
+            unsent: Budget::new(host::memory::Pool::Metrics.bytes()),
         }
     }
 
-    async fn collect(&self) -> String {
+    async fn scrape(&self) -> web::Page {
+        // Hold the lock while waiting for memory, so that at most one page exists outside the budget.
         let _guard = self.collecting.lock().await;
+        let text = self.write_page().await.into_pieces();
+        let memory = self.unsent.reserve(text.iter().map(String::len).sum()).await;
+        let empty = web::Page::new(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", "");
+        web::Page { pieces: web::Pieces::new(text, memory), ..empty }
+    }
+
+    async fn write_page(&self) -> Page {
         let Sources { broker, node_id, naming, logs, images, status, raft_channel, quorum, listener_tls, listeners } =
             &self.sources;
         let mut page = Page::new(*naming);
@@ -296,11 +305,11 @@ impl NodePages {
         if let Some(unclean_elections) = &self.unclean_elections {
             metadata::write_cluster(&mut page, &applied.image, status.active, unclean_elections);
         }
-        let (Some((broker, connections)), Some(pool)) = (broker, &self.pool) else { return page.into_text() };
+        let (Some((broker, connections)), Some(pool)) = (broker, &self.pool) else { return page };
         if self.sources.is_replaced() {
             // If another process has taken over this broker's id, report no partitions. Dashboards would add this
             // broker's outdated values to those of the real leaders.
-            return page.into_text();
+            return page;
         }
         share_groups::write(&mut page, &broker.groups, &broker.share.coordinators).await;
         groups::write_consumer_states(&mut page, &broker.groups).await;
@@ -324,7 +333,7 @@ impl NodePages {
             broker.registry.iter().for_each(|registry| registry.write_metrics(&mut page));
             broker.share.delivery.write_metrics(&mut page);
             broker.metrics.clients.write(&mut page, host::clock::uptime());
-            page.into_text()
+            page
         });
         written.await.unwrap_or_default()
     }

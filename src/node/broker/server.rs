@@ -77,6 +77,8 @@ pub struct Running {
     certificates: Option<Worker>,
     /// Reports the directories that other accounts can enter.
     open_directories: Option<Worker>,
+    /// Warns when memory runs out.
+    memory: Option<Worker>,
 }
 
 /// Watch channels for the newest metadata image and the quorum's status.
@@ -130,7 +132,7 @@ impl Running {
         // Reject invalid settings before opening any socket or directory.
         check_config(&config).await?;
         host::limits::raise_open_files();
-        memory::Pools::log(&config);
+        memory::log_limit();
         listeners::resolve_host_name(&config).await?;
         let config = Arc::new(config.with_default_fetchers(replicas::default_fetchers(&config))?);
         // The current configuration, swapped at each dynamic change.
@@ -219,6 +221,7 @@ impl Running {
             listener_tls: listener_tls.clone(),
             certificates: certificates::start(listener_tls.clone()),
             open_directories,
+            memory: memory::watch(),
             metadata,
             raft_channel: controller_addresses.raft_metrics().clone(),
         };
@@ -445,7 +448,8 @@ impl Running {
 
     async fn stop_node(self) -> anyhow::Result<()> {
         let mut epoch = BrokerEpoch(-1);
-        let watchers = [self.metrics, self.console_server, self.activity, self.certificates, self.open_directories];
+        let watchers =
+            [self.metrics, self.console_server, self.activity, self.certificates, self.open_directories, self.memory];
         for worker in watchers.into_iter().flatten() {
             worker.cancel().await;
         }

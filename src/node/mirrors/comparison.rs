@@ -15,6 +15,7 @@ use std::time::Duration;
 use client::cluster::Cluster;
 use client::{ClientError, Connection};
 use host::clock::{monotonic, now};
+use host::memory::Division;
 use host::task::{sleep, sleep_until};
 use host::troubles::Trouble;
 use metadata::Image;
@@ -255,6 +256,7 @@ struct SourceLog {
     topics: Topics,
     route: Route,
     pace: Pace,
+    memory: Division,
 }
 
 impl SourceLog {
@@ -277,7 +279,7 @@ impl SourceLog {
         topics.add(&route);
         topics.choose_version(&mut connection);
         let pace = Pace::new(mirror.definition.settings.max_bytes_per_second);
-        Ok(Self { connection, topics, route, pace })
+        Ok(Self { connection, topics, route, pace, memory: mirror.all.memory.clone() })
     }
 
     async fn read_from(&mut self, offset: Offset, comparison: &mut Comparison) -> Result<(), ComparisonError> {
@@ -291,7 +293,7 @@ impl SourceLog {
         let wanted = [(&self.route, offset, bytes)];
         let asked_at = monotonic();
         let mut answers = loop {
-            let (cost, answers) = self.topics.read(&mut self.connection, &wanted, &self.pace).await?;
+            let (cost, answers) = self.topics.read(&mut self.connection, &wanted, &self.pace, &self.memory).await?;
             sleep_until(self.pace.charge(cost, monotonic())).await;
             if let Some(answers) = answers {
                 break answers;

@@ -16,6 +16,7 @@ use std::time::Duration;
 use client::cluster::{Address, Dialer};
 use client::{ClientError, Connection};
 use host::clock::{Instant, monotonic, uptime};
+use host::memory::Part;
 use host::sync::Mutex;
 use host::task::{JoinSet, may_block, sleep_until};
 use kafka_protocol::messages::FetchResponse;
@@ -117,6 +118,8 @@ struct Response {
     connection: Box<Connection>,
     body: FetchResponse,
     is_incremental: bool,
+    /// The size limit that the request had.
+    max_bytes: i32,
     heard_at: Instant,
 }
 
@@ -136,6 +139,7 @@ struct Task {
     /// no new records.
     needs_new_session: bool,
     topics: requests::Topics,
+    memory: Part,
     /// The earliest time of the next fetch.
     fetch_at: Instant,
     heard_at: Arc<Mutex<Instant>>,
@@ -145,6 +149,7 @@ struct Task {
 pub async fn run(mut job: Job) {
     job.assignments.mark_changed();
     let mut task = Task {
+        memory: job.mirror.all.memory.join(),
         job,
         machine: Fetcher::default(),
         assignment: Arc::new(Assignment { asked_at: uptime(), routes: BTreeMap::new() }),
@@ -257,7 +262,7 @@ impl Task {
         if !is_incremental {
             self.topics.choose_version(&mut connection);
         }
-        let mut request = self.topics.fetch(&connection, &request, &self.job.shared.pace);
+        let mut request = self.topics.fetch(&connection, &request, &self.job.shared.pace, &self.memory);
         if self.machine.is_in_a_hurry() {
             request.max_wait_ms = HURRIED_WAIT_MS;
         }
@@ -269,7 +274,7 @@ impl Task {
             };
             let heard_at = monotonic();
             wait_for_isr(unreplicated, PATIENCE, |(), _| {}).await;
-            Done::Fetched(Ok(Response { connection, body, is_incremental, heard_at }))
+            Done::Fetched(Ok(Response { connection, body, is_incremental, max_bytes: request.max_bytes, heard_at }))
         });
     }
 
@@ -297,7 +302,7 @@ impl Task {
         }
     }
 
-    async fn on_response(&mut self, Response { connection, body, is_incremental, heard_at }: Response) {
+    async fn on_response(&mut self, Response { connection, body, is_incremental, max_bytes, heard_at }: Response) {
         let may_be_wrong_node = connection.may_be_wrong_node_after(&body);
         self.link = Link::Ready(connection);
         let error = ErrorCode::from_code(body.error_code).unwrap_or(ErrorCode::UnknownServerError);
@@ -309,6 +314,7 @@ impl Task {
             return;
         }
         let cost = Cost::of(&body);
+        self.memory.record_response(cost.bytes as usize);
         let answers = self.topics.partitions(body);
         let with_records = answers.iter().filter(|(_, fetched)| !fetched.records.is_empty());
         let with_records = Vec::from_iter(with_records.map(|(key, _)| *key));
@@ -324,6 +330,6 @@ impl Task {
         }
         let pace = &self.job.shared.pace;
         self.fetch_at =
-            if has_copied { pace.charge_fetch(cost, heard_at) } else { pace.charge_dropped(cost, heard_at) };
+            if has_copied { pace.charge_fetch(cost, max_bytes, heard_at) } else { pace.charge_dropped(cost, heard_at) };
     }
 }

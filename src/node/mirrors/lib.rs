@@ -52,6 +52,7 @@ use std::time::Duration;
 
 use client::cluster::{Address, Cluster, Dialer};
 use client::{ChannelBuilder, ClientError, Pool};
+use host::memory::Division;
 use host::task::{BoxFuture, JoinSet, Worker, restart_on_panic};
 use kafka_protocol::messages::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};
 use mirroring::{CLIENT_ID, Change, Changed, Definition, Message, Refusal};
@@ -102,6 +103,8 @@ pub struct Mirrors {
     peers: Pool,
     link: Box<dyn Link>,
     notes: Notes,
+    /// The memory for the responses of all sources.
+    memory: Division,
 }
 
 /// One mirror with one definition.
@@ -130,6 +133,7 @@ impl Mirrors {
             peers,
             link,
             notes: Notes::default(),
+            memory: Division::new(host::memory::Pool::MirrorFetches.bytes()),
         })
     }
 

@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::{ChannelBuilder, ResponseBuffers};
+use host::memory::{Division, Pool};
 use host::sync::Mutex;
 use host::task::Worker;
 use host::troubles::Trouble;
@@ -51,6 +52,8 @@ pub struct Fetchers {
     tasks: Mutex<BTreeMap<(NodeId, u32), FetcherTask>>,
     /// The buffers for the responses of all leaders.
     pub buffers: Arc<ResponseBuffers>,
+    /// The memory for the responses of all fetchers.
+    memory: Division,
 }
 
 /// The parts of this broker that its fetchers use.
@@ -100,6 +103,7 @@ struct LeaderFetcher {
     sizes: space::LeaderSizes,
     link: link::Link,
     buffers: Arc<ResponseBuffers>,
+    memory: Division,
 }
 
 /// How a follower's log is truncated.
@@ -126,8 +130,9 @@ impl Fetchers {
     }
 
     pub(crate) fn new(local: LocalReplicas) -> Self {
-        let buffers = ResponseBuffers::new(sizing::free_buffer_bytes(host::limits::memory()));
-        Self { local: Arc::new(local), tasks: Mutex::default(), buffers: Arc::new(buffers) }
+        let buffers = ResponseBuffers::new(Pool::FollowerBuffers.bytes());
+        let memory = sizing::response_memory(&local.metadata.config());
+        Self { local: Arc::new(local), tasks: Mutex::default(), buffers: Arc::new(buffers), memory }
     }
 
     /// Fetches these partitions from their leaders from now on (`addFetcherForPartitions`). Partitions that are already
@@ -159,6 +164,7 @@ impl Fetchers {
                     sizes,
                     link,
                     buffers: self.buffers.clone(),
+                    memory: self.memory.clone(),
                 });
                 let (weak, task_state) = (Arc::downgrade(local), state.clone());
                 let run = move |stop| fetcher_task::run(weak.clone(), task_state.clone(), stop);

@@ -32,6 +32,9 @@ pub struct Wanted {
     pub with_aborted: bool,
     /// Who gets the batches.
     pub purpose: Purpose,
+    /// True if the response has, or waits for, remote records of another partition. If this read needs remote storage
+    /// too, it is left out while memory is scarce.
+    pub follows_remote_read: bool,
 }
 
 /// Who gets the batches, which decides whether they are checked for damage first.
@@ -167,7 +170,7 @@ impl Reads {
     }
 
     fn read_remote(&self, partition: &Arc<Partition>, wanted: &Wanted) -> Read {
-        let Wanted { offsets: Range { start: from, end: upto }, size, with_aborted, purpose } = *wanted;
+        let Wanted { offsets: Range { start: from, end: upto }, size, with_aborted, purpose, .. } = *wanted;
         let ReadSize { max_bytes, min_one_batch, .. } = size;
         if purpose == Purpose::Follower {
             return Read::Failed(ErrorCode::OffsetMovedToTieredStorage.into());
@@ -176,7 +179,9 @@ impl Reads {
             return Read::AtEnd;
         }
         let may_read_again = purpose == Purpose::Search;
-        match self.remote.poll(partition, RemoteFetch { from, upto, max_bytes, with_aborted, may_read_again }) {
+        let is_optional = wanted.follows_remote_read;
+        let fetch = RemoteFetch { from, upto, max_bytes, with_aborted, may_read_again, is_optional };
+        match self.remote.poll(partition, fetch) {
             Poll::Pending => Read::Pending(Pending::Remote),
             Poll::Ready(Err(ErrorCode::KafkaStorageError)) => Read::Failed(ReadFailure::Unavailable),
             Poll::Ready(Err(error)) => Read::Failed(error.into()),

@@ -13,9 +13,9 @@ keys! {
     "listener.security.protocol.map" String "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT" any(), Low PerBroker,
         "Security protocol of each listener, as NAME:PROTOCOL with PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL.";
     "socket.send.buffer.bytes" Int "102400" any(), High ReadOnly,
-        "Size of each socket's send buffer (SO_SNDBUF). If this is -1 or not set, the operating system sizes it.";
+        "Size of each socket's send buffer (SO_SNDBUF). If this is -1 or not set, the operating system sizes it, and the node limits the unsent bytes in it.";
     "socket.receive.buffer.bytes" Int "102400" any(), High ReadOnly,
-        "Size of each socket's receive buffer (SO_RCVBUF). If this is -1 or not set, the operating system sizes it.";
+        "Size of each socket's receive buffer (SO_RCVBUF). If this is -1, the operating system sizes it. It also does if this is not set, except under a memory limit below 1 GiB.";
     "socket.request.max.bytes" Int "104857600" at_least(1), High ReadOnly,
         "Maximum size of a request in bytes. A connection that sends a larger request is closed.";
     "socket.listen.backlog.size" Int "50" at_least(1), Medium ReadOnly,

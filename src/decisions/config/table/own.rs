@@ -29,7 +29,7 @@ keys! {
     "ottla.remote.storage.url" String null any(), Medium ReadOnly,
         "Where tiered storage keeps segments: s3://BUCKET/PREFIX, az://CONTAINER/PREFIX, gs://BUCKET/PREFIX or file:///PATH. The keys ottla.remote.storage.options.* hold the store's endpoint and credentials.";
     "ottla.remote.storage.cache.bytes" Long "134217728" at_least(16_777_216), Low ReadOnly,
-        "Memory for the batches and indexes that are read from remote storage.";
+        "Memory for the batches and indexes that are read from remote storage. If this is not set, a memory limit may lower it.";
     "ottla.remote.storage.timeout.ms" Int "10000" at_least(1), Low ReadOnly,
         "Time for which a request to remote storage may make no progress. An upload gets more, and its completion 30 times as much.";
     "ottla.remote.storage.counter.interval.ms" Long "60000" at_least(100), Low ReadOnly,

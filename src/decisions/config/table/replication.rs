@@ -24,7 +24,7 @@ keys! {
     "replica.fetch.min.bytes" Int "1" any(), High ReadOnly,
         "Minimum bytes in a response to a follower's fetch. The leader waits up to replica.fetch.wait.max.ms for them.";
     "replica.fetch.response.max.bytes" Int "10485760" at_least(0), Medium ReadOnly,
-        "Maximum bytes in a response to a follower's fetch.";
+        "Maximum bytes in a response to a follower's fetch. If this is not set, a memory limit may lower it.";
     "num.replica.fetchers" Int "1" at_least(1), High ClusterWide,
         "Connections of a follower to each leader. If it is not set, one for each 8 processors, up to 4. A dynamic update can at most halve or double the described value.";
     "replica.high.watermark.checkpoint.interval.ms" Long "5000" any(), High ReadOnly,

@@ -21,6 +21,10 @@ impl Caller for Limited {
         bytes <= self.0
     }
 
+    fn max_state_bytes(&self) -> usize {
+        self.0
+    }
+
     fn cluster_id(&self) -> String {
         String::new()
     }
@@ -72,6 +76,22 @@ fn a_full_registry_loads_and_serves_and_takes_versions_after_a_delete() {
         registry.purge(&format!("s{id}"));
     }
     assert_eq!(registry.register("new", "F")["id"], 45);
+}
+
+#[test]
+fn a_broker_with_less_memory_serves_the_stored_schemas_and_takes_no_more() {
+    let mut registry = Registry::default();
+    let large = json!({"type": "fixed", "name": "F", "size": 1, "doc": "x".repeat(600_000)}).to_string();
+    for (id, subject) in [(1, "s"), (2, "t")] {
+        registry.plant_version(subject, id, json!({"schema": large}));
+    }
+    let decide = |method, target, body: Value| {
+        let request = Request::parse(method, target, body.to_string().as_bytes()).unwrap();
+        request.decide(&registry.state, &Limited(1 << 20), &mut Memo::default()).err()
+    };
+    assert_eq!(decide("GET", "/subjects/t/versions/1", Value::Null), None);
+    let refusal = decide("POST", "/subjects/new/versions", fixed("G")).unwrap();
+    assert!(refusal.message.starts_with("the registry is full: its schemas may take 1 MiB"), "{}", refusal.message);
 }
 
 #[test]

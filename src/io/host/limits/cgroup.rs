@@ -2,13 +2,57 @@
 
 use std::path::{Path, PathBuf};
 
+use super::MemoryUsage;
+
 /// Version 1 shows the absence of a limit as a number close to 2^63.
 const UNLIMITED: u64 = 1 << 62;
 
+/// The lines of `memory.stat` that count unreclaimable memory in version 2. Its line `kernel` would also include the
+/// caches of inodes and directories, which the kernel can drop.
+const UNRECLAIMABLE_V2: [&str; 8] =
+    ["anon", "shmem", "sock", "kernel_stack", "pagetables", "percpu", "vmalloc", "slab_unreclaimable"];
+const UNRECLAIMABLE_V1: [&str; 2] = ["total_rss", "total_shmem"];
+
 /// Returns the lowest memory limit of the process's cgroup and its ancestors. `root` is the root of the file system.
 pub(super) fn memory_limit(root: &Path) -> Option<u64> {
-    let limit_of = |group: &PathBuf| number(group, "memory.max").or_else(|| number(group, "memory.limit_in_bytes"));
-    directories(root, "memory").iter().filter_map(limit_of).min().filter(|limit| *limit < UNLIMITED)
+    limiting_group(root).map(|(limit, _)| limit)
+}
+
+/// Returns the usage of the group with the lowest limit. It includes the other processes that share this limit.
+pub(super) fn memory_usage(root: &Path) -> Option<MemoryUsage> {
+    let (limit, group) = limiting_group(root)?;
+    let unreclaimable = if group.join("memory.max").exists() {
+        statistic(&group, &UNRECLAIMABLE_V2)?
+    } else {
+        // Version 1 does not tell which part of the kernel's memory is reclaimable, so count all of it.
+        let kernel = number(&group, "memory.kmem.usage_in_bytes").unwrap_or(0);
+        let sockets = number(&group, "memory.kmem.tcp.usage_in_bytes").unwrap_or(0);
+        statistic(&group, &UNRECLAIMABLE_V1)? + kernel + sockets
+    };
+    Some(MemoryUsage { limit, unreclaimable })
+}
+
+/// Returns the lowest memory limit, and the topmost group that has it.
+fn limiting_group(root: &Path) -> Option<(u64, PathBuf)> {
+    let from_the_top = directories(root, "memory").into_iter().rev();
+    let limited = from_the_top.filter_map(|group| Some((limit_of(&group)?, group)));
+    limited.min_by_key(|(limit, _)| *limit).filter(|(limit, _)| *limit < UNLIMITED)
+}
+
+fn limit_of(group: &Path) -> Option<u64> {
+    // In version 1, a container does not see the directories of its ancestors, but `hierarchical_memory_limit` includes
+    // their limits. Amazon ECS limits a task in this way.
+    number(group, "memory.max")
+        .or_else(|| statistic(group, &["hierarchical_memory_limit"]))
+        .or_else(|| number(group, "memory.limit_in_bytes"))
+}
+
+/// Returns the sum of these lines of a group's `memory.stat`; `None` if it has none of them.
+fn statistic(group: &Path, names: &[&str]) -> Option<u64> {
+    let text = std::fs::read_to_string(group.join("memory.stat")).ok()?;
+    let lines = text.lines().filter_map(|line| line.split_once(' '));
+    let values = lines.filter(|(name, _)| names.contains(name)).filter_map(|(_, value)| value.parse().ok());
+    values.reduce(u64::saturating_add)
 }
 
 /// Returns the number of processors, with a fractional CPU quota rounded up. `whole` is the standard library's count,
@@ -92,6 +136,31 @@ mod tests {
         let unlimited = ("memory/memory.limit_in_bytes", "9223372036854771712\n");
         assert_eq!(limit(groups, &[unlimited]), None);
         assert_eq!(limit(groups, &[unlimited, ("memory/docker/id/memory.limit_in_bytes", "4096\n")]), Some(4096));
+    }
+
+    #[test]
+    fn version_1_shows_the_limit_of_a_hidden_parent() {
+        let own = ("memory/memory.limit_in_bytes", "9223372036854771712\n");
+        let statistics = ("memory/memory.stat", "rss 1\nhierarchical_memory_limit 4096\n");
+        assert_eq!(limit("4:memory:/ecs/task/container\n", &[own, statistics]), Some(4096));
+    }
+
+    #[test]
+    fn the_usage_is_that_of_the_limiting_group_without_caches() {
+        let usage = |groups: &str, files: &[(&str, &str)]| {
+            super::memory_usage(root_with(groups, files).path()).map(|usage| (usage.unreclaimable, usage.limit))
+        };
+        let of_parent = "anon 100\nfile 700\nkernel 55\nsock 20\nslab_reclaimable 50\nslab_unreclaimable 5\n";
+        let own = [("a/b/memory.max", "max\n"), ("a/b/memory.stat", "anon 1\n")];
+        let parent = [("a/memory.max", "900\n"), ("a/memory.stat", of_parent)];
+        assert_eq!(usage("0::/a/b\n", &[own, parent].concat()), Some((125, 900)));
+        assert_eq!(usage("0::/a/b\n", &own), None);
+        let version_1 = [
+            ("memory/memory.stat", "rss 1\nhierarchical_memory_limit 900\ntotal_cache 700\ntotal_rss 100\n"),
+            ("memory/memory.kmem.usage_in_bytes", "5\n"),
+            ("memory/memory.kmem.tcp.usage_in_bytes", "20\n"),
+        ];
+        assert_eq!(usage("4:memory:/\n", &version_1), Some((125, 900)));
     }
 
     #[test]

@@ -64,6 +64,9 @@ impl Stream {
         if let Ok(size @ 1..) = usize::try_from(options.send_buffer_bytes) {
             socket.set_send_buffer_size(size)?;
         }
+        if let Some(bytes) = options.max_unsent_bytes {
+            os::limit_unsent(&inner, bytes);
+        }
         Ok(Self { inner: Whole::Real(inner), peer })
     }
 
@@ -243,6 +246,24 @@ mod tests {
         let size = size().unwrap();
         // Linux doubles the requested size, so accept up to twice as much.
         assert!((10_000..=20_000).contains(&size), "{size}");
+    }
+
+    #[tokio::test]
+    async fn a_peer_that_does_not_read_leaves_few_bytes_in_the_send_buffer() {
+        if os::is_portable() {
+            return;
+        }
+        let options = SocketOptions { send_buffer_bytes: -1, max_unsent_bytes: Some(64 << 10), ..Default::default() };
+        let listener = Listener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), options).unwrap();
+        let _client = Stream::connect(listener.local_addr().unwrap(), SocketOptions::default()).await.unwrap();
+        let (_from_client, to_client) = listener.accept().await.unwrap().split();
+        let piece = [0; 16 << 10];
+        let mut written = to_client.write_vectored(&[IoSlice::new(&piece)], false).await.unwrap();
+        while let Ok(bytes) = to_client.try_write(&piece) {
+            written += bytes;
+        }
+        // The client's receive buffer takes up to 200 KiB.
+        assert!(written < 512 << 10, "the socket has taken {written} bytes");
     }
 
     #[tokio::test]

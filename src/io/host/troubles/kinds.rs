@@ -91,6 +91,7 @@ troubles! {
     Disk "disk" DEGRADED "has slow or stalled writes to", "check the disk; the node catches up when the disk recovers";
     DiskFull "disk_full" OUTAGE "has a full disk at", FREE_SPACE;
     DiskFilling "disk_filling" WARNING "is running out of space at", FREE_SPACE;
+    Memory "memory" WARNING "is running out of memory", "raise its memory limit; see docs/reference/memory.md";
     Log "log" DEGRADED "cannot open the log of", "see \"A damaged log\" in docs/disks.md";
     MissingDirectory "missing_directory" DEGRADED "lacks the log directory", "see \"A missing disk\" in docs/disks.md";
     TwoLogs "two_logs" DEGRADED "has two different logs of", "see \"Two logs of one partition\" in docs/disks.md";

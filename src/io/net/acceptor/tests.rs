@@ -48,7 +48,7 @@ fn serve(limits: Limits, chunks: Vec<Chunk>) -> Server {
     let listener = Listener::bind(spec.address, host::net::SocketOptions::default()).unwrap();
     let address = listener.local_addr().unwrap();
     let acceptor = Acceptor { channel_builder: ChannelBuilder::Scrambled, ..Acceptor::new(&spec, listener) };
-    let registry = Registry::new(limits.shared());
+    let registry = Registry::new(limits.shared(), None);
     let mut accepting = JoinSet::new();
     accepting.spawn(acceptor.run(Arc::clone(&registry), Arc::new(Files(chunks))));
     Server { registry, address, _accepting: accepting }
@@ -334,7 +334,7 @@ async fn only_a_peer_that_has_logged_in_keeps_a_reserved_descriptor() {
     let mut acceptor = Acceptor::new(&spec, Listener::bind(address, Default::default()).unwrap());
     acceptor.channel_builder = ChannelBuilder::Scrambled;
     acceptor.trials = Trials::new(2);
-    let registry = Registry::new(Limits::default().shared());
+    let registry = Registry::new(Limits::default().shared(), None);
     let mut connect = async |hello: &[u8], requests: &[&str]| {
         let mut client = TcpStream::connect(acceptor.listener.local_addr().unwrap()).await.unwrap();
         let stream = acceptor.listener.accept().await.unwrap();

@@ -129,3 +129,14 @@ async fn a_segment_with_a_lost_or_short_object_is_not_in_the_store() {
         assert_eq!(store.has(&segment(1)).await, Ok(false));
     }
 }
+
+#[test]
+fn the_memory_for_uploads_decides_how_many_run_at_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let uploads = |settings: &str| {
+        let store = open_in(dir.path(), settings);
+        [1, 16, 128].map(|mib| store.uploads_within(mib << 20))
+    };
+    assert_eq!(uploads(""), [1, 1, 8]);
+    assert_eq!(uploads("rsm.config.compression.enabled=true"), [1, 1, 4]);
+}

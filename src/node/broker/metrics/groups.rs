@@ -24,9 +24,6 @@ use crate::groups::GroupCoordinators;
 pub(super) const TIMEOUT: Duration = Duration::from_secs(1);
 /// The ListOffsets timestamp that requests the latest offset.
 const LATEST: i64 = -1;
-/// Size limit for the group metrics in one scrape. Without it, clients could make a scrape arbitrarily large: they can
-/// create many groups with long names, and one committed offset adds lines for every partition of its topic.
-const MAX_BYTES: usize = 64 << 20;
 /// Maximum length of a metrics line in bytes, excluding the group and topic names.
 const LINE_BYTES: usize = 110;
 
@@ -34,7 +31,7 @@ const LINE_BYTES: usize = 110;
 pub struct Groups {
     /// The groups included in the scrape, sorted by name.
     reported: Vec<Group>,
-    /// The number of groups omitted to stay within [`MAX_BYTES`].
+    /// The number of groups omitted to stay within the memory for metrics.
     omitted: usize,
     end_offsets: BTreeMap<(TopicName, PartitionIndex), Offset>,
 }
@@ -56,14 +53,17 @@ pub(super) struct TopicOffsets {
 
 impl Groups {
     /// Requests the committed offsets from the coordinators, and the end offsets from the leaders. If the metrics could
-    /// exceed [`MAX_BYTES`], the groups with the most output are omitted.
+    /// exceed their memory pool, the groups with the most output are omitted. Otherwise clients could make a scrape
+    /// arbitrarily large: they can create many groups with long names, and one committed offset adds lines for every
+    /// partition of its topic.
     pub async fn collect(replicas: &ReplicaManager, coordinators: &GroupCoordinators, pool: &Arc<Pool>) -> Self {
         let mut reported = groups(&replicas.metadata, coordinators).await;
         let (all, mut bytes) = (reported.len(), 0);
+        let max_bytes = host::memory::Pool::Metrics.bytes();
         reported.order_by_cached_key(Group::max_bytes);
         reported.retain(|group| {
             bytes += group.max_bytes();
-            bytes <= MAX_BYTES
+            bytes <= max_bytes
         });
         reported.order_by(|a, b| a.name.cmp(&b.name));
         let topics = reported.iter().flat_map(|group| &group.topics);

@@ -25,6 +25,10 @@ pub fn write(page: &mut Page, rates: &Rates, logs: &LogManager) {
             page.value(metric, value as f64);
         }
     }
+    if let Some(memory) = host::limits::memory_usage() {
+        page.value(&metrics::MEMORY_LIMIT, memory.limit as f64);
+        page.value(&metrics::MEMORY_UNRECLAIMABLE, memory.unreclaimable as f64);
+    }
     page.value(&metrics::REQUEST_HANDLER_IDLE, idle);
     page.value(&metrics::NETWORK_PROCESSOR_IDLE, idle);
 

@@ -18,6 +18,12 @@ fn text(text: &'static str) -> StrBytes {
     StrBytes::from_static_str(text)
 }
 
+impl NodePages {
+    async fn collect(&self) -> String {
+        self.write_page().await.into_text()
+    }
+}
+
 /// Returns the value of a series.
 fn value(page: &str, series: &str) -> f64 {
     let line = page.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
@@ -155,9 +161,10 @@ async fn every_metric_is_reported_and_the_traffic_counted() {
         value(&with_queue, "kafka_server_sharegroupmetrics_recordacknowledgements_total{ackType=\"Reject\"}"),
         1.0
     );
-    // Those of mirrors and followers need more nodes, and that of certificates needs TLS.
+    // Those of mirrors and followers need more nodes, that of certificates needs TLS, and those of memory a limit.
     let needs_more = |name: &str| {
         name.starts_with("ottla_mirror_")
+            || name.starts_with("ottla_memory_")
             || [metrics::CERTIFICATE_EXPIRY.source, metrics::FOLLOWER_LAG.source].contains(&name)
     };
     for metric in metrics::ALL.iter().filter(|metric| !needs_more(metric.source)) {

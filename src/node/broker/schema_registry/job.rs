@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use host::clock::{Instant, monotonic};
+use host::memory::Pool;
 use host::sync::Mutex;
 use model::SecurityProtocol;
 use model::acl::{AclOperation, CLUSTER, ResourceType};
@@ -232,6 +233,10 @@ impl Caller for Job {
             *self.lacking.lock() = Some((2 * bytes).min(registry::MAX_REQUEST_BYTES));
         }
         has_room
+    }
+
+    fn max_state_bytes(&self) -> usize {
+        Pool::Schemas.bytes()
     }
 
     fn cluster_id(&self) -> String {

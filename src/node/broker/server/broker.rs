@@ -20,7 +20,7 @@ use tls::ListenerTls;
 use tokio::sync::watch;
 
 use super::housekeeping::Housekeeping;
-use super::memory::Pools;
+use super::memory::cleaner_bytes;
 use super::publisher::Publisher;
 use super::service::Service;
 use super::{GRACE, listeners, new_cluster};
@@ -159,7 +159,7 @@ impl RunningBroker {
         housekeeping.push(peers.start(tasks));
         housekeeping.push(node.storms.start());
         housekeeping.push(node.group_watch.start());
-        let cleaner = Cleaner::start(tasks, replicas.clone(), |config| Pools::of(config).cleaner);
+        let cleaner = Cleaner::start(tasks, replicas.clone(), |config| cleaner_bytes(config, host::limits::memory()));
         let isr_changes = replicas.isr.start(tasks);
         // Connections are refused until now, so that a TCP probe does not mistake the broker for ready (KAFKA-14658).
         let listening = bound.listen()?;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use config::{Listener, NodeConfig, Value};
-use host::net::{SocketOptions, resolve};
+use host::net::resolve;
 use metadata::Image;
 use metadata::records::{BrokerEndpoint, ControllerEndpoint};
 use net::{BoundListeners, Limits, ListenerSpec, SharedLimits};
@@ -14,7 +14,7 @@ use quotas::{EntityPart, Window};
 use sorting::Collect as _;
 use tls::{ServerTls, SharedConfig};
 
-use super::memory::Pools;
+use super::memory;
 
 /// The error message for an advertised listener whose host name cannot be determined.
 pub const NO_NAME: &str = "an advertised listener has no host, and the lookup of this machine's name failed";
@@ -26,7 +26,8 @@ pub async fn bind(config: &SharedConfig, limits: SharedLimits) -> anyhow::Result
 
 /// Binds the controller's listeners.
 pub async fn bind_controller(config: &SharedConfig, limits: SharedLimits) -> anyhow::Result<BoundListeners> {
-    bind_all(config, config.load().listeners.controller().collect(), limits).await
+    let bound = bind_all(config, config.load().listeners.controller().collect(), limits).await?;
+    Ok(bound.with_pools(memory::controller_pools(&config.load(), host::limits::memory())))
 }
 
 async fn bind_all(
@@ -49,15 +50,7 @@ async fn bind_all(
             is_protected: names.len() > 1 && listener.name == config.listeners.inter_broker,
         });
     }
-    let socket = &config.socket;
-    // Set a buffer size only if it is configured explicitly. A fixed size turns off the kernel's autotuning, and
-    // Kafka's default is so small that a large request would take many system calls.
-    let if_set = |key: &str, bytes: i32| if config.settings().contains_key(key) { bytes } else { -1 };
-    let options = SocketOptions {
-        listen_backlog: socket.listen_backlog_size,
-        send_buffer_bytes: if_set("socket.send.buffer.bytes", socket.send_buffer_bytes),
-        receive_buffer_bytes: if_set("socket.receive.buffer.bytes", socket.receive_buffer_bytes),
-    };
+    let options = memory::socket_options(config, host::limits::memory());
     Ok(BoundListeners::bind(&specs, options, limits)?)
 }
 
@@ -84,7 +77,7 @@ pub async fn limits(config: &NodeConfig, image: &Image) -> Limits {
             }
         }
     }
-    let pools = Pools::of(config);
+    let pools = memory::listener_pools(config, host::limits::memory());
     Limits {
         socket_request_max_bytes: socket.request_max_bytes,
         queued_max_request_bytes: i64::try_from(pools.requests).unwrap_or(i64::MAX),

@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use host::clock::{Instant, monotonic};
+use host::memory::Pool;
 use host::troubles::{Held, Trouble};
 use model::{ErrorCode, ProducerId};
 use parking_lot::Mutex;
@@ -21,10 +22,7 @@ use telemetry::Counter;
 
 use super::recent_ids::RecentIds;
 
-/// The default number of producers that a broker may remember. Under a memory limit, the default is lowered so that the
-/// producers, at `PRODUCER_BYTES` each, take at most a tenth of the limit (`MEMORY_SHARE`).
-const DEFAULT_BUDGET: u64 = 1_000_000;
-const MEMORY_SHARE: u64 = 10;
+/// The memory of one producer in one replica. The default budget is the number that fits into [`Pool::ProducerIds`].
 const PRODUCER_BYTES: u64 = 256;
 /// The number of sweeps within `ottla.producer.ids.min.expiration.ms`.
 const SWEEPS: u64 = 8;
@@ -58,10 +56,9 @@ pub(super) struct Sweeper {
 
 impl ProducerIds {
     pub(super) fn new(replicas: Arc<ReplicaManager>) -> Self {
-        let fitting = host::limits::memory().map_or(u64::MAX, |limit| limit / MEMORY_SHARE / PRODUCER_BYTES);
         Self {
             replicas,
-            default_budget: DEFAULT_BUDGET.min(fitting),
+            default_budget: Pool::ProducerIds.bytes() as u64 / PRODUCER_BYTES,
             is_tight: AtomicBool::new(false),
             recent: Mutex::default(),
             next_turn: Mutex::new(monotonic()),

@@ -134,7 +134,7 @@ impl Reader {
         }
         topics.choose_version(&mut connection);
         let pace = &job.shared.pace;
-        let (cost, answers) = topics.read(&mut connection, &wanted, pace).await?;
+        let (cost, answers) = topics.read(&mut connection, &wanted, pace, &job.mirror.all.memory).await?;
         self.connection = Some(connection);
         self.read_at = match read.lane {
             Lane::Urgent => pace.charge(cost, monotonic()),

@@ -32,8 +32,7 @@ pub struct Cost {
 
 impl Cost {
     pub fn of(response: &FetchResponse) -> Self {
-        let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
-        let bytes = partitions.filter_map(|data| data.records.as_ref()).map(|records| records.len() as u64).sum();
+        let bytes = client::protocol::record_bytes(response) as u64;
         Self { bytes, throttle_ms: u64::try_from(response.throttle_time_ms).unwrap_or(0) }
     }
 }
@@ -61,10 +60,11 @@ impl Pace {
         paid_at.max(unthrottled_at)
     }
 
-    /// As [`Pace::charge`], for records that are copied. A response that is at least half full shows a backlog.
-    pub fn charge_fetch(&self, cost: Cost, received_at: Instant) -> Instant {
+    /// As [`Pace::charge`], for records that are copied. A response with at least half of the `max_bytes` that the
+    /// fetch has asked for shows a backlog.
+    pub fn charge_fetch(&self, cost: Cost, max_bytes: i32, received_at: Instant) -> Instant {
         let next_at = self.charge(cost, received_at);
-        if 2 * cost.bytes >= self.max_bytes() as u64 {
+        if 2 * cost.bytes >= max_bytes as u64 {
             *self.backlog_until.lock() = Some(next_at.plus(BACKLOG_MARGIN));
         }
         next_at
@@ -100,10 +100,10 @@ mod tests {
     fn the_background_shares_the_rate_and_leaves_most_of_it_to_a_backlog() {
         let (pace, start) = (Pace::new(Some(1_000)), host::clock::monotonic());
         let cost = |bytes| Cost { bytes, throttle_ms: 0 };
-        assert_eq!(pace.charge_fetch(cost(10), start).ms_since(start), 10);
+        assert_eq!(pace.charge_fetch(cost(10), pace.max_bytes(), start).ms_since(start), 10);
         assert_eq!(pace.charge_background(cost(700), start).ms_since(start), 710);
-        assert_eq!(pace.charge_fetch(cost(0), start), start);
-        assert_eq!(pace.charge_fetch(cost(250), start).ms_since(start), 960);
+        assert_eq!(pace.charge_fetch(cost(0), pace.max_bytes(), start), start);
+        assert_eq!(pace.charge_fetch(cost(250), pace.max_bytes(), start).ms_since(start), 960);
         assert_eq!(pace.charge_background(cost(700), start).ms_since(start), 7_000);
         let later = start.plus_ms(7_000);
         assert_eq!(pace.charge_background(cost(700), later).ms_since(later), 700);
@@ -116,6 +116,6 @@ mod tests {
         assert_eq!(pace.charge_dropped(cost(700), start), start);
         assert_eq!(pace.charge_dropped(cost(0), start), start);
         assert_eq!(pace.charge_dropped(cost(700), start).ms_since(start), 700);
-        assert_eq!(pace.charge_fetch(cost(700), start).ms_since(start), 2_100);
+        assert_eq!(pace.charge_fetch(cost(700), pace.max_bytes(), start).ms_since(start), 2_100);
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use client::protocol::topic_name;
 use client::{ClientError, Connection, leaders};
+use host::memory::{Division, Part};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -33,12 +34,12 @@ fn compares_epochs(connection: &Connection) -> bool {
 
 /// Returns a consumer's Fetch request, with a tagged field that identifies the sender as a mirror. A source that runs
 /// Ottla then also sends empty batches, whose headers tell the copy where each leader epoch begins.
-fn mirrors_fetch(pace: &Pace) -> FetchRequest {
+fn mirrors_fetch(pace: &Pace, memory: &Part) -> FetchRequest {
     FetchRequest::default()
         .with_replica_id((-1).into())
         .with_max_wait_ms(MAX_WAIT_MS)
         .with_min_bytes(1)
-        .with_max_bytes(pace.max_bytes())
+        .with_max_bytes(memory.limit(pace.max_bytes()))
         .with_unknown_tagged_field(mirroring::TAG, Default::default())
 }
 
@@ -93,7 +94,13 @@ impl Topics {
         }
     }
 
-    pub fn fetch(&self, connection: &Connection, request: &FetchRequestData, pace: &Pace) -> FetchRequest {
+    pub fn fetch(
+        &self,
+        connection: &Connection,
+        request: &FetchRequestData,
+        pace: &Pace,
+        memory: &Part,
+    ) -> FetchRequest {
         let compares = compares_epochs(connection);
         let topics = request.partitions.chunk_by(|a, b| a.0.0 == b.0.0).filter_map(|same| {
             let (name, id) = self.at_source.get(&same.first()?.0.0)?;
@@ -116,7 +123,7 @@ impl Topics {
             let (name, id) = self.at_source.get(topic)?;
             Some(ForgottenTopic::default().with_topic(name.clone()).with_topic_id(id.0).with_partitions(vec![index.0]))
         });
-        mirrors_fetch(pace)
+        mirrors_fetch(pace, memory)
             .with_session_id(request.session_id)
             .with_session_epoch(request.epoch)
             .with_topics(topics.collect())
@@ -132,6 +139,7 @@ impl Topics {
         connection: &mut Connection,
         wanted: &[(&Route, Offset, usize)],
         pace: &Pace,
+        memory: &Division,
     ) -> Result<(Cost, Option<BTreeMap<Key, Fetched>>)> {
         let mut topics = Vec::new();
         for same in wanted.chunk_by(|a, b| a.0.partition.topic_id == b.0.partition.topic_id) {
@@ -146,7 +154,8 @@ impl Topics {
             let topic = FetchTopic::default().with_topic(topic_name(&route.partition.id.topic));
             topics.push(topic.with_topic_id(route.source_id.0).with_partitions(partitions.collect()));
         }
-        let request = mirrors_fetch(pace).with_topics(topics);
+        let part = memory.join();
+        let request = mirrors_fetch(pace, &part).with_topics(topics);
         let response = connection.call_with_idle_timeout(&request, 3 * TIMEOUT).await;
         let response = response.map_err(|error| ClientError::Connection(error.to_string()))?;
         client::error::check(response.error_code, None)?;

@@ -66,6 +66,7 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
     let mut is_interrupted = false;
     let mut restarts = Restarts::new();
     let mut starts_version = 0;
+    let mut memory = leader.memory.join();
     // Start a new fetch session: an earlier run may have panicked or been dropped in the middle of a session.
     leader.fetcher.lock().restart_session();
     while let Some(local) = local.upgrade() {
@@ -113,6 +114,7 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
             let ready_ms = if is_short_poll { Some(0) } else { wake.map(|wake| wake.ms_since(now)) };
             let fetch = request::fetch(&local.metadata, &request, ready_ms);
             let mut fetch = fetch.with_unknown_tagged_fields(room::fetch_fields(&local.logs));
+            fetch.max_bytes = memory.limit(fetch.max_bytes);
             local.shutdown.announce(&mut fetch.unknown_tagged_fields);
             connection.call::<FetchRequest>(&fetch, deadline(&local)).await
         };
@@ -127,6 +129,7 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
             Some(Ok(response)) => {
                 leader.link.end_waiting();
                 (failing, errors) = (None, 0);
+                memory.record_response(client::protocol::record_bytes(&response));
                 let may_be_wrong_node = connection.as_ref().is_some_and(|it| it.may_be_wrong_node_after(&response));
                 let out_of_range = leader.handle_response(&local, response).await;
                 if let Some(connection) = &mut connection {

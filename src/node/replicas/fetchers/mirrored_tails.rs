@@ -15,6 +15,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use host::memory::Pool;
 use host::task::catch_future_panic;
 use kafka_protocol::messages::fetch_request::FetchPartition;
 use kafka_protocol::messages::fetch_response::PartitionData;
@@ -164,7 +165,7 @@ impl Comparison<'_> {
         let log = self.partition.log();
         let (mut next, end) = (log.high_watermark().max(leader_start).min(leader_end), log.end_offset());
         let mut replacement = Replacement { from: next, bytes: Vec::new() };
-        let kept_bytes = if self.may_be_elected() { usize::MAX } else { KEPT_BYTES };
+        let kept_bytes = if self.may_be_elected() { usize::MAX } else { KEPT_BYTES.min(Pool::FollowerFetches.bytes()) };
         while next < end.min(leader_end) {
             let (bytes, upto) = match self.read(next).await? {
                 Found::Batches(bytes, upto) => (bytes, upto),

@@ -1,6 +1,7 @@
-//! The number of fetchers, and the memory that they keep between responses.
+//! The number of fetchers, and the memory for their responses.
 
 use config::NodeConfig;
+use host::memory::{Division, Pool};
 
 const PROCESSORS_PER_FETCHER: usize = 8;
 /// The default is capped, because each fetcher takes a connection and a fetch session on its leader.
@@ -10,9 +11,6 @@ const MAX_DEFAULT_FETCHERS: usize = 4;
 /// number of processors alone would be a poor guide, because a container with little memory may see all processors of
 /// its host.
 const MEMORY_PER_FETCHER: u64 = 1 << 30;
-const FREE_BUFFER_BYTES: u64 = 64 << 20;
-/// Free buffers take at most this fraction of a memory limit.
-const FREE_BUFFER_SHARE: u64 = 32;
 
 /// Returns the default of `num.replica.fetchers` on this host. Like a configured value, it is the number of fetchers
 /// for each leader and log directory.
@@ -28,10 +26,10 @@ fn fetchers(config: &NodeConfig, processors: usize, memory_limit: Option<u64>) -
     per_leader.div_ceil(config.log_dirs.len()).max(1) as i32
 }
 
-/// Returns the budget for the free response buffers of all fetchers.
-pub(super) fn free_buffer_bytes(memory_limit: Option<u64>) -> usize {
-    let share = memory_limit.unwrap_or(u64::MAX) / FREE_BUFFER_SHARE;
-    share.min(FREE_BUFFER_BYTES) as usize
+/// Returns the memory for the responses of all fetchers. A configured size of a response is not lowered.
+pub(super) fn response_memory(config: &NodeConfig) -> Division {
+    let is_configured = config.settings().contains_key("replica.fetch.response.max.bytes");
+    Division::new(if is_configured { usize::MAX } else { Pool::FollowerFetches.bytes() })
 }
 
 #[cfg(test)]

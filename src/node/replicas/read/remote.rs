@@ -2,9 +2,11 @@
 //!
 //! A fetch never waits for the store itself. It calls [`RemoteReads::poll`], which starts a task and returns at once.
 //! When the task is done, it stores its outcome and wakes the partition's parked fetches. So a read that takes longer
-//! than its fetch serves the next fetch, and the other partitions of a fetch are not delayed.
+//! than its fetch serves the next fetch, and the other partitions of a fetch are not delayed. It is also the task
+//! that waits for [`memory`].
 
 mod aux_state;
+mod memory;
 mod outcomes;
 mod producers;
 mod search;
@@ -15,6 +17,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
+use host::memory::{Pool, Reservation};
 use host::sync::Mutex;
 use host::task::compiled_once;
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
@@ -26,14 +29,15 @@ use crate::partition::Partition;
 use crate::partitions::Partitions;
 use crate::remote::{MetadataError, RemoteLogManager};
 use crate::slots::Slots;
+use memory::ReadMemory;
 use outcomes::{Key, Outcomes};
 pub use producers::producers_in_tier;
 use search::Search;
 pub use search::copy_of;
 
-/// The most bytes of one read. Its first batch may be larger.
-const MAX_READ_BYTES: usize = 4 << 20;
-/// How long the records of a finished read are kept for a fetch to pick them up.
+/// The most reads that wait for memory. Further fetches try again when they are woken, or repeated.
+const MAX_WAITING: usize = 2_000;
+/// How long the records of a finished read are kept for a fetch to pick them up, unless memory is scarce.
 const RECORDS_KEPT: Duration = Duration::from_secs(60);
 /// For how long a failed read is reported instead of being tried again.
 const FAILURE_KEPT: Duration = Duration::from_secs(1);
@@ -46,6 +50,7 @@ pub struct RemoteReads {
     partitions: Arc<Partitions>,
     remote: Arc<RemoteLogManager>,
     outcomes: Mutex<Outcomes>,
+    memory: ReadMemory,
     /// `remote.log.manager.fetch.max.bytes.per.second` (KIP-956).
     quota: Mutex<Throttle>,
     /// The uptime before which failed reads are not logged as warnings.
@@ -69,6 +74,8 @@ pub struct RemoteFetch {
     /// is the case when the broker looks for the next batch that a consumer may see (`Purpose::Search`). This search
     /// starts over each time it has had to wait for remote storage.
     pub may_read_again: bool,
+    /// True if the read does not wait for memory, and is left out while memory is scarce.
+    pub is_optional: bool,
 }
 
 /// Complete batches whose checksums are right.
@@ -122,11 +129,12 @@ impl RemoteReads {
         let quota = Throttle::new(config.remote.fetch_quota_window_num, config.remote.fetch_quota_window_size_seconds);
         let searches = Slots::default();
         let (outcomes, next_warning) = (Mutex::default(), Mutex::new(Timestamp(i64::MIN)));
-        Self { metadata, partitions, remote, outcomes, quota: Mutex::new(quota), next_warning, searches }
+        let memory = ReadMemory::new(Pool::TierReads.bytes());
+        Self { metadata, partitions, remote, outcomes, memory, quota: Mutex::new(quota), next_warning, searches }
     }
 
     /// Returns records that include the fetch offset, if they have been read. Otherwise starts to read them, unless the
-    /// quota is exceeded or too many reads are running. Does not block.
+    /// quota is exceeded, too many reads are running, or the read is optional and memory is scarce. Does not block.
     pub fn poll(
         self: &Arc<Self>,
         partition: &Arc<Partition>,
@@ -140,7 +148,7 @@ impl RemoteReads {
             from: fetch.from,
         };
         let mut outcomes = self.outcomes.lock();
-        if let Some(known) = outcomes.find(key) {
+        if let Some(known) = outcomes.take(key, fetch.may_read_again) {
             return known;
         }
         if !fetch.may_read_again {
@@ -150,14 +158,27 @@ impl RemoteReads {
         let max_running = config.remote.reader_threads.saturating_add(config.remote.reader_max_pending_tasks);
         let mut quota = self.quota.lock();
         quota.set_bound(config.remote.fetch_max_bytes_per_second);
-        if outcomes.running() >= max_running.max(1) as usize || quota.is_exceeded(host::clock::uptime()) {
+        // Reads that wait for memory do not count as running. Otherwise they would soon take all places, and a fetch
+        // that finds no place in the line could be overtaken for ever.
+        let waiting = self.memory.waiting();
+        let running = outcomes.unfinished().saturating_sub(waiting);
+        if running >= max_running.max(1) as usize || waiting >= MAX_WAITING || quota.is_exceeded(host::clock::uptime())
+        {
             return Poll::Pending;
+        }
+        let fetch = RemoteFetch { max_bytes: fetch.max_bytes.min(self.memory.max_read_bytes()), ..fetch };
+        let mut reserved = None;
+        if fetch.is_optional {
+            reserved = self.memory.reserve_if_plenty(fetch.max_bytes, &mut outcomes);
+            if reserved.is_none() {
+                return Poll::Pending;
+            }
         }
         let mut removed = outcomes.begin(key);
         drop((quota, outcomes));
         let (reads, partition) = (self.clone(), partition.clone());
         host::task::spawn(async move {
-            let outcome = reads.read(&partition, fetch).await;
+            let outcome = reads.read(&partition, fetch, reserved).await;
             let kept = if outcome.is_ok() { RECORDS_KEPT } else { FAILURE_KEPT };
             reads.outcomes.lock().finish(key, outcome);
             partition.consumer_fetches.wake();
@@ -178,14 +199,17 @@ impl RemoteReads {
         self: &Arc<Self>,
         partition: &Arc<Partition>,
         fetch: RemoteFetch,
+        reserved: Option<Reservation>,
     ) -> Result<RemoteRecords, ErrorCode> {
         let metrics = &partition.metrics.remote;
         metrics.fetch_requests.increment();
-        let fetch = RemoteFetch { max_bytes: fetch.max_bytes.min(MAX_READ_BYTES), ..fetch };
         let (reads, read_partition) = (self.clone(), partition.clone());
         // Read in a separate task, so that even a panic gives the read an outcome.
-        let read =
-            host::task::spawn(async move { Search::new(&reads.remote, &read_partition).await?.records(fetch).await });
+        let read = host::task::spawn(async move {
+            let mut room = reads.memory.room(&reads.outcomes, reserved);
+            room.make(fetch.max_bytes).await;
+            Search::new(&reads.remote, &read_partition).await?.records(fetch, room).await
+        });
         let read = read.await.unwrap_or_else(|error| Err(error.into()));
         // Retention may have deleted the segment during the read.
         if fetch.from < partition.log().start_offset() {

@@ -3,8 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::NodeConfig;
 use host::clock::{monotonic, now, uptime};
+use host::memory::Pool;
 use model::Offset;
+use remote_storage::RemoteStore;
 use storage::log::SegmentData;
 use tiering::{Lineage, Record, RemoteSegments, SegmentId, SegmentMetadata, SegmentState, Sighting};
 use tracing::{debug, info};
@@ -61,7 +64,7 @@ impl Copier {
                 leadership.sleep(QUOTA_CHECK).await;
                 segments = Some(current);
             } else {
-                let _slot = tier.copiers.take(|| tier.metadata.config().remote.copier_threads).await;
+                let _slot = tier.copiers.take(|| max_uploads(&tier.metadata.config(), &tier.store)).await;
                 self.copy(leadership, next.base_offset, &current).await?;
                 (segments, copied) = (Some(leadership.known_segments().await?), Some(next.base_offset));
             }
@@ -247,4 +250,14 @@ async fn upload(
         return Err(TierError::CustomMetadata(segment.start_offset, size, limit));
     }
     Ok(custom)
+}
+
+/// Returns how many segments may be uploaded at once. A memory limit lowers the default, but not a configured number.
+fn max_uploads(config: &NodeConfig, store: &RemoteStore) -> i32 {
+    let threads = config.remote.copier_threads;
+    if config.settings().contains_key("remote.log.manager.copier.thread.pool.size") {
+        return threads;
+    }
+    let fitting = store.uploads_within(Pool::TierUploads.bytes());
+    threads.min(i32::try_from(fitting).unwrap_or(i32::MAX))
 }

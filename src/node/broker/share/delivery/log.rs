@@ -59,7 +59,7 @@ pub fn locate(
     let end = if committed_only { replica.log().last_stable_offset() } else { replica.log().high_watermark() };
     let (with_aborted, purpose) = (committed_only, Purpose::Consumer);
     let size = ReadSize { min_bytes: max_bytes, ..ReadSize::at_most(max_bytes) };
-    let wanted = Wanted { offsets: offsets.start..end, size, with_aborted, purpose };
+    let wanted = Wanted { offsets: offsets.start..end, size, with_aborted, purpose, follows_remote_read: false };
     replica.metrics.fetch_requests.increment();
     let search = read_headers(replicas, replica, &wanted, offsets.end)?;
     let Search::Found(located) = &search else { return Ok(search) };

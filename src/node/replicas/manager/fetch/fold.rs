@@ -10,7 +10,7 @@ use super::{FetchParams, FetchPartition, FetchResult, Found, PartitionRead, Read
 use crate::manager::ReplicaManager;
 use crate::partition::Partition;
 use crate::purgatory::{DelayedFetch, FetchIsolation};
-use crate::read::{Hidden, Pending, Read, ReadFailure, Records, Wanted, local};
+use crate::read::{Batches, Hidden, Pending, Read, ReadFailure, Records, Wanted, local};
 use crate::replica_selector::ReplicaSelector;
 use crate::room::Treatment;
 
@@ -35,7 +35,8 @@ impl ReplicaManager {
             params.client_rack.as_ref().map(|client_rack| self.metadata.with_image(|it| client_rack.selector(it)));
         let copies = storage::log::are_files_scarce();
         let limit = if copies { params.max_bytes.min(COPIED_BYTES) } else { params.max_bytes };
-        let mut response = ResponseSize { limit, bytes: 0, has_left_records: false, is_full: false };
+        let mut response =
+            ResponseSize { limit, bytes: 0, has_left_records: false, is_full: false, has_remote_read: false };
         for (at, requested) in requested.iter().enumerate() {
             let delayed = delayed.map(|delayed| (delayed, at));
             let context = ReadContext { params, selector: selector.as_ref(), delayed };
@@ -151,6 +152,7 @@ impl ReplicaManager {
             size,
             with_aborted: params.committed_only,
             purpose: params.reader.purpose(),
+            follows_remote_read: response.has_remote_read,
         };
         let (from, read) = match hidden {
             Some(hidden) => self.reads.read_without(hidden, partition, &wanted),
@@ -165,6 +167,11 @@ impl ReplicaManager {
             Read::Failed(failure) => return Err(failure),
         };
         response.bytes += size;
+        response.has_remote_read |= match &read {
+            Found::Pending(pending) => *pending == Pending::Remote,
+            Found::Batches(Records { batches: Batches::Memory(_), .. }) => from < log.local_start_offset(),
+            _ => false,
+        };
         let has_left_records = match &read {
             Found::Batches(records) => records.next_offset.is_some_and(|next| next < end),
             Found::Nothing => from < wanted.offsets.end,
@@ -219,6 +226,8 @@ struct ResponseSize {
     /// True once the size limit of the response has kept some of a partition's records out. Later partitions then get
     /// no records. That matches Kafka, which fills the remaining space with a part of a batch.
     is_full: bool,
+    /// True once a partition has records from remote storage, or waits for them.
+    has_remote_read: bool,
 }
 
 /// The request-level state needed to read one partition.

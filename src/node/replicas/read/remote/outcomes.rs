@@ -1,17 +1,19 @@
 //! The remote reads that are running, and the outcomes that wait for their fetches.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::task::Poll;
+use std::time::Duration;
 
+use host::clock::{Instant, monotonic};
 use model::{ErrorCode, LeaderEpoch, Offset};
 use replication::follower::TopicIdPartition;
 use tokio::sync::oneshot;
 
 use super::RemoteRecords;
 
-/// The memory limit for records that were read from remote storage and wait for their fetch. Above it, the oldest
-/// records are dropped. Their fetch then reads them again, most likely from the cache of remote segments.
-const MAX_BYTES: usize = 64 << 20;
+/// How long records wait for their fetch even if memory is scarce. Without this time, reads could displace each other's
+/// records before any of them is sent.
+const PICKUP_TIME: Duration = Duration::from_secs(5);
 
 /// Identifies a read. The leader epoch and the number of truncations are part of the key, so that records which were
 /// read for an earlier state of the log are never served for a later one.
@@ -27,33 +29,53 @@ pub struct Key {
 #[derive(Default)]
 pub struct Outcomes {
     reads: BTreeMap<Key, Read>,
-    /// The finished reads, oldest first.
-    finished: BTreeMap<u64, Key>,
-    count: u64,
-    bytes: usize,
+    /// The finished reads, by the time until which a fetch may need them.
+    finished: BTreeSet<(Instant, Key)>,
 }
 
 struct Read {
-    /// Its key in `finished`, and its outcome.
-    outcome: Option<(u64, Result<RemoteRecords, ErrorCode>)>,
+    /// Its time in `finished`, and its outcome.
+    outcome: Option<(Instant, Result<RemoteRecords, ErrorCode>)>,
     _removed: oneshot::Sender<()>,
 }
 
 impl Outcomes {
-    pub fn running(&self) -> usize {
+    /// Returns the number of reads that are running or wait for memory.
+    pub fn unfinished(&self) -> usize {
         self.reads.len() - self.finished.len()
     }
 
-    /// Returns the state of an existing read that can serve `key`; `None` if there is none.
-    pub fn find(&self, key: Key) -> Option<Poll<Result<RemoteRecords, ErrorCode>>> {
+    /// Returns the state of an existing read that can serve `key`; `None` if there is none. Records that this returns
+    /// count as unneeded from now on, unless the reader `may_read_again`.
+    pub fn take(&mut self, key: Key, may_read_again: bool) -> Option<Poll<Result<RemoteRecords, ErrorCode>>> {
         let (found, outcome) = self.last_at_or_before(key)?;
         match outcome {
             None if found == key => Some(Poll::Pending),
             Some(Err(error)) if found == key => Some(Poll::Ready(Err(*error))),
             Some(Ok(records)) if found == key || key.from < records.next_offset => {
-                Some(Poll::Ready(Ok(records.clone())))
+                let records = records.clone();
+                self.keep_for(found, if may_read_again { PICKUP_TIME } else { Duration::ZERO });
+                Some(Poll::Ready(Ok(records)))
             }
             _ => None,
+        }
+    }
+
+    fn keep_for(&mut self, key: Key, time: Duration) {
+        let Some((needed_until, _)) = self.reads.get_mut(&key).and_then(|read| read.outcome.as_mut()) else { return };
+        self.finished.remove(&(*needed_until, key));
+        *needed_until = monotonic().plus(time);
+        self.finished.insert((*needed_until, key));
+    }
+
+    /// Frees memory: drops the outcomes that a fetch has taken, or has had the time to take. A fetch that wants them
+    /// after all reads them again, most likely from the cache of remote segments.
+    pub fn drop_unneeded(&mut self) {
+        let now = monotonic();
+        while let Some(&(needed_until, key)) = self.finished.first()
+            && needed_until <= now
+        {
+            self.expire(key);
         }
     }
 
@@ -80,75 +102,64 @@ impl Outcomes {
     }
 
     pub fn finish(&mut self, key: Key, outcome: Result<RemoteRecords, ErrorCode>) {
-        let size = size_of_outcome(&outcome);
-        while self.bytes + size > MAX_BYTES
-            && let Some((_, &oldest)) = self.finished.first_key_value()
-        {
-            self.expire(oldest);
-        }
         let Some(read) = self.reads.get_mut(&key) else { return };
-        self.count += 1;
-        self.bytes += size;
-        read.outcome = Some((self.count, outcome));
-        self.finished.insert(self.count, key);
+        let needed_until = monotonic().plus(PICKUP_TIME);
+        read.outcome = Some((needed_until, outcome));
+        self.finished.insert((needed_until, key));
     }
 
     /// Drops the outcome of a read, if it has finished.
     pub fn expire(&mut self, key: Key) {
-        if let Some((number, outcome)) = self.reads.get_mut(&key).and_then(|read| read.outcome.take()) {
-            self.bytes -= size_of_outcome(&outcome);
-            self.finished.remove(&number);
+        if let Some((needed_until, _)) = self.reads.get_mut(&key).and_then(|read| read.outcome.take()) {
+            self.finished.remove(&(needed_until, key));
             self.reads.remove(&key);
         }
     }
 }
 
-/// Returns the memory that an outcome takes. It includes a fixed amount for the entry itself, so that the number of
-/// small outcomes is bounded too.
-fn size_of_outcome(outcome: &Result<RemoteRecords, ErrorCode>) -> usize {
-    1024 + outcome.as_ref().map_or(0, |records| records.bytes.len())
-}
-
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
+    use bytes::Bytes;
     use model::{PartitionIndex, TopicId};
 
     use super::*;
 
-    fn key(from: i64) -> Key {
+    pub fn key(from: i64) -> Key {
         let partition = (TopicId::ZERO, PartitionIndex(0));
         Key { partition, leader_epoch: LeaderEpoch(0), truncations: 0, with_aborted: false, from: Offset(from) }
     }
 
-    fn read(outcomes: &mut Outcomes, from: i64, bytes: usize) {
+    /// Adds a finished read of ten offsets.
+    pub fn finish(outcomes: &mut Outcomes, from: i64, bytes: Bytes) {
         drop(outcomes.begin(key(from)));
-        assert!(matches!(outcomes.find(key(from)), Some(Poll::Pending)));
-        let records =
-            RemoteRecords { bytes: vec![0; bytes].into(), next_offset: Offset(from + 10), aborted: [].into() };
-        outcomes.finish(key(from), Ok(records));
+        assert!(matches!(outcomes.take(key(from), false), Some(Poll::Pending)));
+        outcomes.finish(key(from), Ok(RemoteRecords { bytes, next_offset: Offset(from + 10), aborted: [].into() }));
     }
 
-    #[test]
-    fn records_are_kept_until_their_reader_has_passed_them() {
+    #[tokio::test(start_paused = true)]
+    async fn records_are_kept_until_their_reader_has_passed_them() {
         let mut outcomes = Outcomes::default();
-        read(&mut outcomes, 0, 100);
-        assert!(matches!(outcomes.find(key(9)), Some(Poll::Ready(Ok(_)))));
-        assert!(outcomes.find(Key { truncations: 1, ..key(0) }).is_none());
-        assert!(outcomes.find(Key { with_aborted: true, ..key(0) }).is_none());
-        assert!(outcomes.find(key(10)).is_none());
+        finish(&mut outcomes, 0, Bytes::new());
+        assert!(matches!(outcomes.take(key(9), false), Some(Poll::Ready(Ok(_)))));
+        assert!(outcomes.take(Key { truncations: 1, ..key(0) }, false).is_none());
+        assert!(outcomes.take(Key { with_aborted: true, ..key(0) }, false).is_none());
+        assert!(outcomes.take(key(10), false).is_none());
         outcomes.expire_passed(key(9));
-        assert!(outcomes.find(key(0)).is_some());
+        assert!(outcomes.take(key(0), false).is_some());
         outcomes.expire_passed(key(10));
-        assert!(outcomes.find(key(0)).is_none());
-        assert_eq!((outcomes.bytes, outcomes.running()), (0, 0));
+        assert!(outcomes.take(key(0), false).is_none());
+        assert_eq!((outcomes.finished.len(), outcomes.unfinished()), (0, 0));
     }
 
-    #[test]
-    fn the_oldest_records_make_room() {
+    #[tokio::test(start_paused = true)]
+    async fn a_search_keeps_the_records_that_it_may_read_again() {
         let mut outcomes = Outcomes::default();
-        for from in [200, 0, 100] {
-            read(&mut outcomes, from, MAX_BYTES / 3);
+        for from in [0, 100, 200] {
+            finish(&mut outcomes, from, Bytes::new());
         }
-        assert_eq!([200, 0, 100].map(|from| outcomes.find(key(from)).is_some()), [false, true, true]);
+        host::task::sleep(PICKUP_TIME).await;
+        assert!(outcomes.take(key(0), true).is_some() && outcomes.take(key(100), false).is_some());
+        outcomes.drop_unneeded();
+        assert_eq!([0, 100, 200].map(|from| outcomes.take(key(from), false).is_some()), [true, false, false]);
     }
 }

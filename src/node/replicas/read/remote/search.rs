@@ -11,6 +11,7 @@ use remote_storage::RemoteStore;
 use storage::log::{AbortedTxn, Log, ReadError, TimestampAndOffset};
 use tiering::{Lineage, LiveSegment, RemoteSegments};
 
+use super::memory::Room;
 use super::segment::SegmentReader;
 use super::{RemoteFetch, RemoteReadError, RemoteRecords};
 use crate::partition::Partition;
@@ -74,8 +75,9 @@ impl<'a> Search<'a> {
         Ok(found.await??)
     }
 
-    pub async fn records(self, fetch: RemoteFetch) -> Result<RemoteRecords, RemoteReadError> {
-        let (bytes, next_offset) = self.batches(fetch).await?;
+    pub async fn records(self, fetch: RemoteFetch, mut room: Room<'_>) -> Result<RemoteRecords, RemoteReadError> {
+        let (bytes, next_offset) = self.batches(fetch, &mut room).await?;
+        let bytes = room.keep(bytes);
         let is_transactional = Batches::new(&bytes).map_while(Result::ok).any(|batch| batch.is_transactional());
         let aborted = match fetch.with_aborted && is_transactional {
             true => self.aborted(fetch.from, next_offset).await?,
@@ -87,13 +89,17 @@ impl<'a> Search<'a> {
     async fn batches(
         &self,
         RemoteFetch { mut from, upto, max_bytes, .. }: RemoteFetch,
+        room: &mut Room<'_>,
     ) -> Result<(Bytes, Offset), RemoteReadError> {
         // The topic may once have been compacted, so a segment can lack the offsets at its end.
         while from < self.local_start.min(upto) {
             let live = self.segments.find(&self.lineage, from).ok_or(RemoteReadError::NoSegment(from))?;
             let end = live.last_offset.plus(1);
-            let found = SegmentReader::new(&self.store, &live.metadata).batches(from, upto.min(end), max_bytes).await?;
-            if let Some((bytes, next_offset, bytes_left)) = found {
+            let reader = SegmentReader::new(&self.store, &live.metadata);
+            if let Some(first) = reader.first_batch(from, upto.min(end)).await? {
+                // The first batch is read whole, even if it is larger than `max_bytes`.
+                room.make(first.len as usize).await;
+                let (bytes, next_offset, bytes_left) = reader.batches_from(&first, upto.min(end), max_bytes).await?;
                 if bytes_left < PREFETCH_WITHIN_BYTES
                     && end < self.local_start
                     && let Some(next) = self.segments.find(&self.lineage, end)

@@ -22,9 +22,9 @@ pub struct SegmentReader<'a> {
 }
 
 /// The place of a batch, and the fields by which it is searched.
-struct Header {
+pub struct Header {
     position: u64,
-    len: u64,
+    pub len: u64,
     base_offset: Offset,
     last_offset: Offset,
     max_timestamp: Timestamp,
@@ -68,9 +68,22 @@ impl<'a> SegmentReader<'a> {
         upto: Offset,
         max_bytes: usize,
     ) -> Result<Option<(Bytes, Offset, u64)>, RemoteReadError> {
-        let Some(first) = self.find(from, Timestamp(i64::MIN)).await?.filter(|it| it.last_offset < upto) else {
-            return Ok(None);
-        };
+        let Some(first) = self.first_batch(from, upto).await? else { return Ok(None) };
+        self.batches_from(&first, upto, max_bytes).await.map(Some)
+    }
+
+    /// Finds the batch with which [`Self::batches`] would start.
+    pub async fn first_batch(&self, from: Offset, upto: Offset) -> Result<Option<Header>, RemoteReadError> {
+        Ok(self.find(from, Timestamp(i64::MIN)).await?.filter(|it| it.last_offset < upto))
+    }
+
+    /// As [`Self::batches`], once the first batch has been found.
+    pub async fn batches_from(
+        &self,
+        first: &Header,
+        upto: Offset,
+        max_bytes: usize,
+    ) -> Result<(Bytes, Offset, u64), RemoteReadError> {
         let bytes = self.bytes(first.position, first.len.max(max_bytes as u64)).await?;
         let (mut len, mut next_offset) = (0, first.base_offset);
         for batch in Batches::new(&bytes) {
@@ -89,7 +102,7 @@ impl<'a> SegmentReader<'a> {
                 Err(error) => return Err(self.damaged(format!("at position {}: {error}", first.position))),
             }
         }
-        Ok(Some((bytes.slice(..len), next_offset, self.metadata.size - first.position - len as u64)))
+        Ok((bytes.slice(..len), next_offset, self.metadata.size - first.position - len as u64))
     }
 
     /// Finds the first record among the offsets `first..=last` with a timestamp of at least `timestamp`.
