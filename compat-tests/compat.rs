@@ -25,6 +25,7 @@ mod kcat;
 mod kerberos;
 mod kills;
 mod manual;
+mod memory;
 mod metrics;
 mod migration;
 mod mirrors;

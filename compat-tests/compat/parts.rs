@@ -38,6 +38,7 @@ pub fn entries(part: SystemPart, options: &Options) -> Result<Vec<Entry>> {
                 replication::entries(),
                 migration::entries(),
                 open_files::entries(),
+                memory::entries(),
                 stalls::entries(),
                 full_disks::entries(),
                 hot_broker::entries(),

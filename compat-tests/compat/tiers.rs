@@ -54,7 +54,7 @@ fn broker_keys(store: Keys) -> Keys {
     keys.into_iter().map(|(key, value)| (key, value.to_owned())).chain(store).collect()
 }
 
-fn layout(store: Keys) -> Layout {
+pub fn layout(store: Keys) -> Layout {
     broker_keys(store).iter().fold(Layout::default(), |layout, (key, value)| layout.with(key, value))
 }
 

@@ -194,7 +194,9 @@ pub fn offsets_at(
         (0..partitions).map(|n| ListOffsetsPartition::default().with_partition_index(n).with_timestamp(timestamp));
     let topic = ListOffsetsTopic::default().with_name(name(topic)).with_partitions(requested.collect());
     let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
-    let response = connection.call(6, &request)?;
+    // The local log start offset came with v8 (KIP-405), which old brokers lack.
+    let version = if timestamp == super::leader::EARLIEST_LOCAL { 8 } else { 6 };
+    let response = connection.call(version, &request)?;
     // Apache Kafka does not return the partitions in request order, so sort them.
     let mut parts: Vec<_> = response.topics.into_iter().flat_map(|topic| topic.partitions).collect();
     parts.sort_by_key(|part| part.partition_index);
