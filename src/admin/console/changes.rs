@@ -108,16 +108,20 @@ fn partitions(shown: &VisibleChange) -> Markup {
 fn partition(it: &ChangedPartition) -> Markup {
     let text = |state: &LeaderAndIsr| {
         let (leader, isr) = &**state;
-        let isr: Vec<i32> = isr.iter().map(|id| id.0).collect();
-        (if *leader == NodeId::NONE { String::new() } else { leader.to_string() }, format::ids(&isr))
+        (if *leader == NodeId::NONE { String::new() } else { leader.to_string() }, ids(isr))
     };
     let (after_leader, after_isr) = text(&it.after);
     let (before_leader, before_isr) = it.before.as_ref().map(text).unzip();
     html! {
         a href=(link("/topic", &[("name", it.topic.as_str())])) { (it.topic.as_str()) "-" (it.partition.0) }
+        @if let Some(moved) = &it.replicas { (difference("replicas", Some(ids(&moved.before)), &ids(&moved.after))) }
         (difference("leader", before_leader, &after_leader))
         (difference("ISR", before_isr, &after_isr))
     }
+}
+
+fn ids(nodes: &[NodeId]) -> String {
+    format::ids(&Vec::from_iter(nodes.iter().map(|id| id.0)))
 }
 
 /// Renders `before → after`, or nothing if the value has not changed.
@@ -144,7 +148,8 @@ fn cause(cause: Cause) -> String {
         Cause::Created => "Created".to_owned(),
         Cause::IsrShrunk => "ISR shrunk by the leader".to_owned(),
         Cause::IsrExpanded => "ISR expanded by the leader".to_owned(),
-        Cause::Reassigned => "Reassignment".to_owned(),
+        Cause::Reassigned => "Reassignment completed".to_owned(),
+        Cause::ReassignmentCancelled => "Reassignment cancelled".to_owned(),
         Cause::PreferredElection => "Preferred leader elected".to_owned(),
         Cause::UncleanElection => "Unclean leader election".to_owned(),
         Cause::Elected => "Leader elected".to_owned(),
@@ -164,6 +169,7 @@ fn is_of_node(cause: Cause) -> bool {
         | Cause::IsrShrunk
         | Cause::IsrExpanded
         | Cause::Reassigned
+        | Cause::ReassignmentCancelled
         | Cause::PreferredElection
         | Cause::UncleanElection
         | Cause::Elected => false,

@@ -52,8 +52,10 @@ pub enum Cause {
     IsrShrunk,
     /// The leader added replicas to the ISR.
     IsrExpanded,
-    /// A reassignment started, ended or was cancelled.
+    /// A reassignment ended. Its start is no entry of its own.
     Reassigned,
+    /// A reassignment was cancelled.
+    ReassignmentCancelled,
     /// The preferred leader was elected.
     PreferredElection,
     /// A replica outside the ISR was elected: records may be lost.
@@ -86,6 +88,17 @@ pub struct ChangedPartition {
     pub before: Option<LeaderAndIsr>,
     /// The leader and the ISR after the change.
     pub after: LeaderAndIsr,
+    /// The replicas before and after a reassignment; `None` for any other change.
+    pub replicas: Option<Box<MovedReplicas>>,
+}
+
+/// What a reassignment has done to the replicas of a partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MovedReplicas {
+    /// The replicas before the reassignment began.
+    pub before: Vec<NodeId>,
+    /// The replicas after it ended.
+    pub after: Vec<NodeId>,
 }
 
 /// The leader of a partition, or [`NodeId::NONE`], and its ISR.
@@ -155,6 +168,7 @@ impl History {
                     partition: record.partition_id,
                     before: None,
                     after: shared.get(record.leader, &record.isr),
+                    replicas: None,
                 });
             }
             Record::PartitionChange(record) => self.replay_partition_change(before, record),
@@ -248,25 +262,48 @@ impl History {
         let Some(old) = topic.partitions.get(&record.partition_id) else { return };
         let leader = if record.leader == NodeId(-2) { old.leader } else { record.leader };
         let isr = record.isr.as_ref().unwrap_or(&old.isr);
-        let Some(reason) = reason(old, record, leader, isr) else { return };
+        let moved = ended_reassignment(old, record);
+        let Some(reason) = reason(old, record, moved.as_ref(), leader, isr) else { return };
         self.add(reason, |shared| ChangedPartition {
             topic: topic.name.clone(),
             partition: record.partition_id,
             before: Some(shared.get(old.leader, &old.isr)),
             after: shared.get(leader, isr),
+            replicas: moved.map(Box::new),
         });
     }
 }
 
-/// Infers the reason for a partition change from its record alone. Returns `None` if the leader, the ISR and the
-/// replicas all stay the same.
-fn reason(old: &Partition, record: &PartitionChangeRecord, leader: NodeId, isr: &[NodeId]) -> Option<Reason> {
+/// Returns the replicas before and after the reassignment that `record` completes or cancels, if it does.
+fn ended_reassignment(old: &Partition, record: &PartitionChangeRecord) -> Option<MovedReplicas> {
+    let adding = record.adding_replicas.as_ref().unwrap_or(&old.adding_replicas);
+    let removing = record.removing_replicas.as_ref().unwrap_or(&old.removing_replicas);
+    let goes_on = !adding.is_empty() || !removing.is_empty();
+    let changes_replicas =
+        record.replicas.is_some() || record.adding_replicas.is_some() || record.removing_replicas.is_some();
+    if goes_on || !changes_replicas {
+        return None;
+    }
+    let before = old.replicas.iter().filter(|id| !old.adding_replicas.contains(id)).copied().collect();
+    let after = record.replicas.as_ref().unwrap_or(&old.replicas).clone();
+    Some(MovedReplicas { before, after })
+}
+
+/// Infers the reason for a partition change from its record alone. Returns `None` if the leader and the ISR stay
+/// the same, and no reassignment ends.
+fn reason(
+    old: &Partition,
+    record: &PartitionChangeRecord,
+    moved: Option<&MovedReplicas>,
+    leader: NodeId,
+    isr: &[NodeId],
+) -> Option<Reason> {
     let known = |cause| Some(Reason::Known(cause));
     let removed_from_isr = old.isr.iter().find(|id| !isr.contains(id));
     if record.leader_recovery_state == 1 {
         known(Cause::UncleanElection)
-    } else if record.replicas.is_some() || record.adding_replicas.is_some() || record.removing_replicas.is_some() {
-        known(Cause::Reassigned)
+    } else if let Some(moved) = moved {
+        known(if moved.before == moved.after { Cause::ReassignmentCancelled } else { Cause::Reassigned })
     } else if let Some(id) = removed_from_isr {
         Some(Reason::Left(*id))
     } else if leader == NodeId::NONE && old.leader != NodeId::NONE {

@@ -44,6 +44,9 @@ fn text(change: &Change) -> String {
         let state = |(leader, isr): &(NodeId, Vec<NodeId>)| format!("{leader} of {}", ids(isr));
         let before = it.before.as_deref().map_or("new".to_owned(), state);
         text += &format!("; {}-{}: {before} -> {}", it.topic, it.partition, state(&it.after));
+        if let Some(moved) = &it.replicas {
+            text += &format!(", replicas {} -> {}", ids(&moved.before), ids(&moved.after));
+        }
     }
     text + "\n"
 }
@@ -98,8 +101,6 @@ fn the_cause_of_a_change_is_inferred_from_its_batch() {
     log.batch([change(0, -1, &[]).into(), registration(2, 1, 0)]);
     log.batch([change(0, 2, &[2]).into(), registration(2, -1, 0)]);
     log.batch([PartitionChangeRecord { leader_recovery_state: 1, ..change(1, 3, &[3]) }.into()]);
-    let adding_replicas = Some(vec![NodeId(4)]);
-    log.batch([PartitionChangeRecord { adding_replicas, ..change(1, -2, &[3]) }.into()]);
     log.batch([PartitionChangeRecord { eligible_leader_replicas: Some(vec![]), ..change(1, -2, &[3]) }.into()]);
     log.history.add_active_controller(Timestamp(log.time), NodeId(3), LeaderEpoch(7));
     expect![[r#"
@@ -116,10 +117,35 @@ fn the_cause_of_a_change_is_inferred_from_its_batch() {
         Fenced(NodeId(2)): 1 partitions; orders-0: 2 of 2 -> -1 of 
         Unfenced(NodeId(2)): 1 partitions; orders-0: -1 of  -> 2 of 2
         UncleanElection: 1 partitions; orders-1: 1 of 1,2,3 -> 3 of 3
-        Reassigned: 1 partitions; orders-1: 3 of 3 -> 3 of 3
         ActiveController(NodeId(3), LeaderEpoch(7)): 0 partitions
     "#]]
     .assert_eq(&log.last(100));
+}
+
+#[test]
+fn a_reassignment_is_one_change_with_its_replicas() {
+    let nodes = |ids: &[i32]| Some(Vec::from_iter(ids.iter().copied().map(NodeId)));
+    let step = |partition, replicas: &[i32], adding: &[i32], removing: &[i32], isr: &[i32]| -> Record {
+        PartitionChangeRecord {
+            replicas: nodes(replicas),
+            adding_replicas: nodes(adding),
+            removing_replicas: nodes(removing),
+            ..change(partition, -2, isr)
+        }
+        .into()
+    };
+    let mut log = with_topic(2);
+    log.batch([step(0, &[1, 2, 4, 3], &[4], &[3], &[1, 2, 3]), step(1, &[1, 2, 4, 3], &[4], &[3], &[1, 2, 3])]);
+    log.batch([step(0, &[1, 2, 4], &[], &[], &[1, 2, 4])]);
+    log.batch([step(1, &[1, 2, 3], &[], &[], &[1, 2, 3])]);
+    log.batch([step(1, &[2, 1], &[], &[], &[1, 2])]);
+    expect![[r#"
+        Created: 2 partitions; orders-0: new -> 1 of 1,2,3; orders-1: new -> 1 of 1,2,3
+        Reassigned: 1 partitions; orders-0: 1 of 1,2,3 -> 1 of 1,2,4, replicas 1,2,3 -> 1,2,4
+        ReassignmentCancelled: 1 partitions; orders-1: 1 of 1,2,3 -> 1 of 1,2,3, replicas 1,2,3 -> 1,2,3
+        Reassigned: 1 partitions; orders-1: 1 of 1,2,3 -> 1 of 1,2, replicas 1,2,3 -> 2,1
+    "#]]
+    .assert_eq(&log.last(4));
 }
 
 #[test]
