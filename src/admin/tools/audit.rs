@@ -1,4 +1,4 @@
-//! `ottla audit`: the recent changes, from the memory of all nodes.
+//! `ottla audit`: the recent changes, from the lists that all nodes keep.
 
 use client::cluster::Cluster;
 use kafka_protocol::messages::DescribeClusterRequest;
@@ -11,16 +11,30 @@ use wire::own_fields::{self, AuditLine, ControllersAudit, RecentAudit};
 use crate::error::ToolError;
 use crate::options::ClusterCommand;
 use crate::report::{Report, Table, lines};
-use crate::time::{format_datetime, parse_duration};
+use crate::time::{format_datetime, parse_datetime, parse_duration};
 
 /// The options of `ottla audit`.
 #[derive(Debug, clap::Args)]
 pub struct AuditArgs {
-    /// Shows only the changes whose resource, action or caller contains this text.
+    /// Shows only the changes that contain this text anywhere, also in their old and new values. Case is ignored.
     text: Option<String>,
-    /// Shows only the changes that are no older than this duration, such as 2h.
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    /// Shows only the changes from this time on, such as 2026-01-31T12:00:00, or 2h for two hours ago.
+    #[arg(long, value_name = "TIME", value_parser = parse_past_time)]
     since: Option<i64>,
+    /// Shows only the changes before this time.
+    #[arg(long, value_name = "TIME", value_parser = parse_past_time)]
+    until: Option<i64>,
+}
+
+/// Parses a time, or a duration that stands for that long ago. Returns milliseconds since 1970.
+///
+/// # Errors
+/// The text is neither.
+pub fn parse_past_time(text: &str) -> Result<i64, String> {
+    match parse_duration(text) {
+        Ok(ago_ms) => Ok(host::clock::now().0.saturating_sub(ago_ms)),
+        Err(_) => parse_datetime(text).map_err(|reason| format!("{reason}; a duration such as 2h works too")),
+    }
 }
 
 /// The output of `ottla audit`.
@@ -31,7 +45,7 @@ pub struct Audit {
     pub changes: Vec<AuditedChange>,
     /// The list is complete from this time on, except for the changes on `missing_nodes`. In milliseconds since 1970.
     pub complete_since: i64,
-    /// The nodes whose changes are missing, because they are down or keep no audit lines in memory.
+    /// The nodes whose changes are missing, because they are down or keep no list of them.
     pub missing_nodes: Vec<i32>,
 }
 
@@ -83,8 +97,9 @@ impl AuditedChange {
     }
 
     /// Returns the text that a search looks at.
-    pub fn names(&self) -> String {
-        [&self.resource, &self.action, &self.principal, &self.address, &self.client_id].map(String::as_str).join("\n")
+    pub fn searched_text(&self) -> String {
+        let Self { action, resource, outcome, principal, address, client_id, old, new, reason, .. } = self;
+        [action, resource, outcome, principal, address, client_id, old, new, reason].map(String::as_str).join("\n")
     }
 
     /// Returns the old and the new values, or the reason of a refusal.
@@ -99,6 +114,19 @@ impl AuditedChange {
 }
 
 impl Audit {
+    /// Keeps the changes from `since` on, and before `until`. Both are in milliseconds since 1970.
+    ///
+    /// # Errors
+    /// The range ends before it begins.
+    pub fn keep_between(&mut self, since: Option<i64>, until: Option<i64>) -> Result<(), ToolError> {
+        let range = since.unwrap_or(i64::MIN)..until.unwrap_or(i64::MAX);
+        if range.end < range.start {
+            return Err(ToolError::Usage("the range of time ends before it begins".to_owned()));
+        }
+        self.changes.retain(|change| range.contains(&change.timestamp));
+        Ok(())
+    }
+
     /// Says how far back the list reaches.
     pub fn reach(&self) -> String {
         let mut text = format!("The list is complete since {}", format_datetime(self.complete_since));
@@ -113,9 +141,9 @@ impl ClusterCommand for AuditArgs {
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {
         cluster.accept_partial_results();
         let mut audit = read(cluster).await?;
-        let from = self.since.map_or(0, |ms| host::clock::now().0.saturating_sub(ms));
-        let text = self.text.unwrap_or_default();
-        audit.changes.retain(|change| change.timestamp >= from && change.names().contains(&text));
+        audit.keep_between(self.since, self.until)?;
+        let text = self.text.unwrap_or_default().to_lowercase();
+        audit.changes.retain(|change| change.searched_text().to_lowercase().contains(&text));
         let mut table = Table::new(["TIME", "CALLER", "ACTION", "RESOURCE", "OUTCOME", "CHANGE"]);
         for it in &audit.changes {
             let caller = format!("{} at {}", it.principal, it.address);
@@ -150,7 +178,7 @@ pub async fn read(cluster: &mut Cluster) -> Result<Audit, ToolError> {
     let mut nodes: Vec<RecentAudit> =
         responses.into_iter().filter_map(|(_, it)| own_fields::get(&it.ok()?.unknown_tagged_fields)).collect();
     let Some(first) = nodes.first().map(|told| told.node.0) else {
-        return Err(ToolError::kafka(ErrorCode::UnsupportedVersion, "no broker keeps its audit lines in memory"));
+        return Err(ToolError::kafka(ErrorCode::UnsupportedVersion, "no broker keeps a list of its audit lines"));
     };
     let request = request.with_unknown_tagged_fields(own_fields::request::<ControllersAudit>());
     for (_, response) in cluster.call_each(vec![first], &request, |response| response.error_code).await {

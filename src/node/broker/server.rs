@@ -1,5 +1,6 @@
 //! Starts and stops the parts of a node (`KafkaRaftServer`).
 
+mod audit_file;
 pub(crate) mod broker;
 mod certificates;
 pub(crate) mod config_check;
@@ -41,6 +42,7 @@ use tracing::info;
 
 use crate::metrics;
 use crate::metrics::console::{Console, ConsolePages};
+use audit_file::AuditFile;
 use broker::RunningBroker;
 use config_check::check_config;
 
@@ -79,6 +81,7 @@ pub struct Running {
     open_directories: Option<Worker>,
     /// Warns when memory runs out.
     memory: Option<Worker>,
+    audit_file: AuditFile,
 }
 
 /// Watch channels for the newest metadata image and the quorum's status.
@@ -145,6 +148,7 @@ impl Running {
         let logs = Arc::new(directories::open(config.clone()).await?);
         let cluster_id = logs.cluster_id().clone();
         let open_directories = directories::permissions::close_and_watch(config.clone()).await?;
+        let audit_file = AuditFile::open(&config, &cluster_id.0).await;
 
         let controller_addresses = Arc::new(Addresses::new(&shared_config).map_err(anyhow::Error::msg)?);
         for (host, _) in controller_addresses.bootstrap() {
@@ -222,6 +226,7 @@ impl Running {
             certificates: certificates::start(listener_tls.clone()),
             open_directories,
             memory: memory::watch(),
+            audit_file,
             metadata,
             raft_channel: controller_addresses.raft_metrics().clone(),
         };
@@ -477,6 +482,7 @@ impl Running {
             controller.server.stop(GRACE).await;
         }
         requests::audit::write_summaries();
+        self.audit_file.close().await;
         Worker::stop_all(self.space).await;
         let logs = self.logs;
         host::task::blocking(move || logs.shutdown(epoch)).await?;

@@ -19,7 +19,7 @@ use wire::{ApiKey, Context, Session};
 
 use budget::{Budgets, Kind, Source};
 
-pub use self::recent::recent;
+pub use self::recent::{SavedAudit, additions, recent, restore, to_save, until_changed};
 
 /// The name of the logger.
 pub const LOGGER: &str = "audit";

@@ -1,4 +1,5 @@
-//! The latest lines of this node's audit log, for `ottla audit` and the console.
+//! The latest lines of this node's audit log, for `ottla audit` and the console. The node saves them in a file, and
+//! restores them when it starts.
 
 use std::collections::VecDeque;
 
@@ -6,6 +7,7 @@ use bytes::{Bytes, BytesMut};
 use host::sync::Mutex;
 use host::system::PerProcess;
 use model::{NodeId, Timestamp};
+use tokio::sync::Notify;
 use wire::own_fields::{AuditLine, RecentAudit};
 use wire::schema::{Encoding, Value as _};
 
@@ -16,9 +18,53 @@ const MAX_BYTES: usize = 512 << 10;
 /// How the lines are encoded in memory.
 const ENCODING: Encoding = Encoding { version: 0, flexible: true, nullable: false, tagged: false };
 
-/// The recent audit lines, in two separate lists: the changes, and all other lines. Anybody can cause refusals, so in a
-/// single list anybody could push out the changes.
-static KEPT: PerProcess<Mutex<[Lines; 2]>> = PerProcess::new(Mutex::default);
+static KEPT: PerProcess<Mutex<Kept>> = PerProcess::new(Mutex::default);
+/// Notified when the list of changes gets a line.
+static CHANGED: PerProcess<Notify> = PerProcess::new(Notify::new);
+
+wire::schema! {
+    /// The recent lines, as a node saves them.
+    message SavedAudit versions 0-0, flexible 0+ {
+        /// No line after this time is missing.
+        since: Timestamp, 0+;
+        /// The lines of both lists, each list with its oldest line first.
+        lines: Vec<SavedLine>, 0+;
+    }
+
+    /// A saved line.
+    struct SavedLine {
+        /// True if the line is in the list of changes.
+        is_change: bool, 0+;
+        /// Its size in the log.
+        bytes: i32, 0+;
+        /// The line.
+        line: AuditLine, 0+;
+    }
+}
+
+/// The recent audit lines, in two separate lists. Anybody can cause refusals, so in a single list anybody could push out
+/// the changes.
+#[derive(Default)]
+struct Kept {
+    changes: Lines,
+    others: Lines,
+    /// The time from which the restored lines are complete; `None` if lines from before the node's start may be missing.
+    restored_since: Option<Timestamp>,
+    /// The number of lines that were added since the node started.
+    additions: u64,
+}
+
+impl Kept {
+    fn list(&mut self, is_change: bool) -> &mut Lines {
+        if is_change { &mut self.changes } else { &mut self.others }
+    }
+
+    /// Returns the time after which no line is missing.
+    fn since(&self) -> Timestamp {
+        let started = host::clock::now().plus_ms(-host::clock::uptime().0);
+        self.restored_since.unwrap_or(started).max(self.changes.last_dropped).max(self.others.last_dropped)
+    }
+}
 
 #[derive(Default)]
 struct Lines {
@@ -55,23 +101,70 @@ impl Lines {
     }
 
     fn decoded(&self) -> impl Iterator<Item = AuditLine> {
-        self.lines.iter().flat_map(|line| AuditLine::decode(&mut Bytes::copy_from_slice(&line.encoded), ENCODING))
+        self.lines.iter().filter_map(KeptLine::decoded)
+    }
+}
+
+impl KeptLine {
+    fn decoded(&self) -> Option<AuditLine> {
+        AuditLine::decode(&mut Bytes::copy_from_slice(&self.encoded), ENCODING).ok()
     }
 }
 
 pub(super) fn keep(kind: Kind, line: &AuditLine, bytes: usize) {
-    KEPT.get().lock()[usize::from(kind != Kind::Changed)].push(line, bytes);
+    let is_change = kind == Kind::Changed;
+    let all = KEPT.get();
+    let mut kept = all.lock();
+    kept.list(is_change).push(line, bytes);
+    kept.additions += 1;
+    if is_change {
+        CHANGED.get().notify_one();
+    }
 }
 
 /// Returns the recent lines. They cover all resources, so the client must have the right to alter the cluster.
 pub fn recent(node: NodeId) -> RecentAudit {
-    let started = host::clock::now().plus_ms(-host::clock::uptime().0);
-    let mut told = RecentAudit { node, since: started, ..RecentAudit::default() };
-    for kept in KEPT.get().lock().iter() {
-        told.since = told.since.max(kept.last_dropped);
-        told.lines.extend(kept.decoded());
+    let all = KEPT.get();
+    let kept = all.lock();
+    let lines = kept.changes.decoded().chain(kept.others.decoded()).collect();
+    RecentAudit { node, since: kept.since(), lines, ..RecentAudit::default() }
+}
+
+/// Returns the number of lines that were added since the node started.
+pub fn additions() -> u64 {
+    KEPT.get().lock().additions
+}
+
+/// Waits until a change has been logged since the last call. Refusals and changes that may be routine do not count.
+pub async fn until_changed() {
+    CHANGED.get().notified().await;
+}
+
+/// Returns what the node must save to [`restore`] its lines.
+pub fn to_save() -> SavedAudit {
+    let all = KEPT.get();
+    let kept = all.lock();
+    let mut saved = SavedAudit { since: kept.since(), ..SavedAudit::default() };
+    for (is_change, list) in [(true, &kept.changes), (false, &kept.others)] {
+        for kept_line in &list.lines {
+            let Some(line) = kept_line.decoded() else { continue };
+            saved.lines.push(SavedLine { is_change, bytes: kept_line.bytes as i32, line, ..SavedLine::default() });
+        }
     }
-    told
+    saved
+}
+
+/// Restores the lines of earlier runs. Call it before the node serves requests. `has_gap` is true if lines may have been
+/// logged after these were saved. The list is then complete only since this start.
+pub fn restore(saved: &SavedAudit, has_gap: bool) {
+    let all = KEPT.get();
+    let mut kept = all.lock();
+    if !has_gap {
+        kept.restored_since = Some(saved.since);
+    }
+    for SavedLine { is_change, bytes, line, .. } in &saved.lines {
+        kept.list(*is_change).push(line, bytes.unsigned_abs() as usize);
+    }
 }
 
 #[cfg(test)]

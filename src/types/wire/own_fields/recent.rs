@@ -1,4 +1,4 @@
-//! What a node keeps in memory of its recent log lines, in DescribeCluster responses.
+//! What a node keeps of its recent log lines, in DescribeCluster responses.
 
 use model::{NodeId, Timestamp, own_tags};
 
@@ -32,7 +32,7 @@ schema! {
     message RecentAudit versions 0-0, flexible 0+ {
         /// The node.
         node: NodeId, 0+;
-        /// The report has all lines after this time; -1 if the node has not reported its lines.
+        /// The report has all lines after this time, and may have earlier ones; -1 if the node has not reported its lines.
         since: Timestamp, 0+;
         /// In no particular order.
         lines: Vec<AuditLine>, 0+;
