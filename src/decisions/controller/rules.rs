@@ -211,7 +211,8 @@ fn overrides(image: &Image, topic: &Topic) -> Settings {
     to_settings(image.config(&ConfigResource::topic(&topic.name)))
 }
 
-fn rules(image: &Image) -> BTreeMap<String, TopicRule> {
+/// Returns the cluster's rules by name.
+pub fn rules(image: &Image) -> BTreeMap<String, TopicRule> {
     stored_rules(image.config(&broker_defaults()).into_iter().flatten())
 }
 

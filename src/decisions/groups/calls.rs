@@ -10,7 +10,7 @@ use crate::request::*;
 use crate::response::*;
 use crate::share::*;
 use crate::streams::{DescribedStreamsGroup, StreamsGroupDescribe, StreamsGroupHeartbeat, StreamsGroupHeartbeatResult};
-use crate::{GroupEvent, OverduePartitions};
+use crate::{FindUsedTopics, GroupEvent, OverduePartitions, UsedTopics};
 
 machine::calls! {
     /// A request to the coordinator.
@@ -73,6 +73,8 @@ machine::calls! {
     ObserveGroups(ObserveGroups) -> Vec<ObservedGroup>;
     /// The member to which a partition is assigned.
     FindOwner(FindOwner) -> Option<Client>;
+    /// The topics that groups depend on; `None` if a subscription cannot be decoded.
+    FindUsedTopics(FindUsedTopics) -> Option<UsedTopics>;
     /// The partitions in which an offset is kept beyond its retention.
     OverduePartitions(OverduePartitions) -> BTreeSet<TopicPartition>;
 }

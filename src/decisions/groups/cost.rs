@@ -56,6 +56,7 @@ impl Groups {
             Request::ObserveGroups(_) => {
                 state.groups.size() > MANY || state.groups.keys().any(|group| self.has_many(state, group))
             }
+            Request::FindUsedTopics(_) => true,
             Request::FindOwner(request) => self.has_many(state, &request.0),
             Request::Heartbeat(_) | Request::GroupHistory(_) | Request::CountGroups(_) => false,
         }

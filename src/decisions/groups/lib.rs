@@ -48,6 +48,7 @@ pub mod streams;
 #[cfg(test)]
 mod tests;
 mod timers;
+mod used_topics;
 pub mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,6 +71,7 @@ pub use settings::{ConsumerSettings, MigrationPolicy, Settings};
 pub use state::{Group, State};
 use timers::{Timer, Timers};
 use twox_hash::XxHash3_64;
+pub use used_topics::{FindUsedTopics, UsedTopics};
 
 /// A persistent ordered map: clones share their contents.
 pub type Map<K, V> = rpds::RedBlackTreeMapSync<K, V>;
@@ -253,6 +255,7 @@ impl Machine for Groups {
             | Request::StreamsGroupDescribe(_)
             | Request::ObserveGroups(_)
             | Request::FindOwner(_)
+            | Request::FindUsedTopics(_)
             | Request::OverduePartitions(_)
             | Request::GroupHistory(_) => true,
             _ => false,
@@ -318,6 +321,7 @@ fn scope(event: &Event) -> Scope {
         | Request::CountGroups(_)
         | Request::ObserveGroups(_)
         | Request::FindOwner(_)
+        | Request::FindUsedTopics(_)
         | Request::OverduePartitions(_)
         | Request::GroupHistory(_) => Scope::Independent,
     }
@@ -394,6 +398,7 @@ impl Groups {
             }),
             Request::ObserveGroups(request) => out.respond_with(to, request, |it, _| self.observe(state, it.0)),
             Request::FindOwner(request) => out.respond_with(to, request, |it, _| self.find_owner(state, &it)),
+            Request::FindUsedTopics(request) => out.respond_with(to, request, |_, _| self.used_topics(state)),
             Request::OverduePartitions(request) => out.respond_with(to, request, |_, _| self.overdue_partitions(state)),
         }
     }

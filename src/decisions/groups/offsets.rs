@@ -76,6 +76,12 @@ impl Offsets {
         self.committed.get(group)
     }
 
+    /// Returns the topics for which a group has committed or pending offsets. A topic may occur twice.
+    pub(crate) fn topics_of(&self, group: &str) -> impl Iterator<Item = &TopicName> {
+        let committed = self.committed.get(group).into_iter().flat_map(Map::keys);
+        committed.chain(self.open_transactions.get(group).into_iter().flat_map(Map::keys))
+    }
+
     /// Returns true if an open transaction contains an offset for the partition.
     pub fn is_unstable(&self, group: &str, topic: &str, partition: PartitionIndex) -> bool {
         let topics = self.open_transactions.get(group);

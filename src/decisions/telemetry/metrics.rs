@@ -331,6 +331,10 @@ metrics! {
         "Closed connections per second, between two scrapes.";
     Gauge CONNECTIONS_BY_SOFTWARE "kafka.server:type=socket-server-metrics[connections]"
         "Open connections by the client's library and version. Beyond 100 kinds on a listener, they count as `other`.";
+    Counter PRINCIPAL_BYTES_IN "ottla_principal_bytes_in_total"
+        "Bytes of the requests of each principal, without those of other nodes. Beyond 500 principals, they count as `(others)`.";
+    Counter PRINCIPAL_BYTES_OUT "ottla_principal_bytes_out_total"
+        "Bytes of the responses to each principal, without those to other nodes. Beyond 500 principals, they count as `(others)`.";
     Gauge MAX_LAG "kafka.server:type=ReplicaFetcherManager,name=MaxLag"
         "The most committed offsets that a follower on this broker lacks. NaN if only a leader that does not answer could tell.";
     Gauge FOLLOWER_LAG "kafka.server:type=FetcherLagMetrics,name=ConsumerLag"

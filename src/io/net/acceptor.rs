@@ -268,8 +268,9 @@ fn admit<S: Service>(
     };
     let shared = Shared::new(registry, slot);
     let closer = connection::Closer(Arc::downgrade(&shared));
-    let info =
-        PeerInfo { listener: Arc::clone(listener), peer, local, certificate, number: shared.slot.number, closer };
+    let number = shared.slot.number;
+    let meter = Arc::clone(&shared.meter);
+    let info = PeerInfo { listener: Arc::clone(listener), peer, local, certificate, number, closer, meter };
     if !is_evictable {
         registry.evict_if_full();
     }

@@ -10,13 +10,14 @@ use crate::responses::ResponseQueue;
 use crate::transport::{ReadHalf, WriteHalf};
 use crate::trials::Pass;
 use crate::writer::Writer;
-use crate::{PeerInfo, Service};
+use crate::{Meter, PeerInfo, Service};
 
 /// State shared by the tasks of a connection. The connection counts towards `max.connections` and similar limits until
 /// its last task has ended.
 pub(crate) struct Shared {
     pub(crate) responses: ResponseQueue,
     pub(crate) activity: Activity,
+    pub(crate) meter: Arc<Meter>,
     pub(crate) registry: Arc<Registry>,
     /// Memory held by a partly received request in the read buffer. Requests larger than `SMALL_FRAME` get their own
     /// buffers, which are counted separately.
@@ -29,6 +30,7 @@ impl Shared {
         let shared = Arc::new(Self {
             responses: ResponseQueue::new(Arc::clone(&registry.response_bytes)),
             activity: Activity::new(registry.now()),
+            meter: Arc::default(),
             registry: Arc::clone(registry),
             partial_bytes: AtomicU64::new(0),
             slot,

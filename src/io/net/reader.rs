@@ -324,6 +324,7 @@ impl<S: Service> Reader<S> {
             let request = pin!(self.service.request(&mut self.connection, frame));
             if may_abandon { unless_client_leaves(&self.shared, &self.read, request).await } else { request.await }
         };
+        self.shared.meter.count_received(PREFIX as u64 + len);
         let timer = arrived.zip(started).and_then(|(arrived, started)| {
             let slot = self.service.metrics_slot(&self.connection)?;
             Some(Timer::after_handling(slot, arrived, started))

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use telemetry::RequestMetrics;
 
-use crate::{Closer, Frame};
+use crate::{Closer, Frame, Meter};
 
 /// Handles requests.
 pub trait Service: Send + Sync + 'static {
@@ -112,6 +112,8 @@ pub struct PeerInfo {
     pub number: u64,
     /// Closes the connection, even while it is idle or waits for a response.
     pub closer: Closer,
+    /// Counts the bytes of the connection.
+    pub meter: Arc<Meter>,
 }
 
 /// The result of [`Service::request`].
@@ -159,6 +161,14 @@ pub enum Chunk {
 }
 
 impl Chunk {
+    /// Returns the number of bytes that the chunk sends.
+    pub(crate) fn size(&self) -> u64 {
+        match self {
+            Self::Bytes(bytes) => bytes.len() as u64,
+            Self::File { len, .. } => u64::from(*len),
+        }
+    }
+
     /// Returns the number of bytes that the chunk holds in memory.
     pub(crate) fn in_memory(&self) -> u64 {
         match self {

@@ -48,6 +48,7 @@ impl Writer {
                 Next::StopReading => self.write.shutdown(Shutdown::Read),
                 Next::Write => {
                     let dequeued = (!batch.timers.is_empty()).then(monotonic);
+                    self.shared.meter.count_sent(batch.chunks.iter().map(Chunk::size).sum());
                     // Box the write's future, so that it takes no memory while the connection is idle.
                     let written = Box::pin(self.write_unless_closed(&mut batch)).await;
                     if let (Some(metrics), Some(dequeued)) = (&self.metrics, dequeued) {

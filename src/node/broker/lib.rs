@@ -27,11 +27,13 @@ mod schema_registry;
 mod security;
 mod server;
 mod share;
+mod state_file;
 mod storms;
 #[cfg(test)]
 mod test_client;
 #[cfg(test)]
 mod test_port;
+mod topic_use;
 mod transactions;
 
 #[cfg(feature = "probe")]

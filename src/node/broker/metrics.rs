@@ -6,6 +6,7 @@
 
 pub mod activity;
 mod clients;
+pub mod connected;
 pub mod connections;
 pub mod console;
 mod errors;
@@ -75,6 +76,7 @@ pub struct BrokerMetrics {
     pub requests: Arc<RequestMetrics>,
     pub errors: Arc<errors::Errors>,
     pub connections: connections::Connections,
+    pub connected: connected::Connected,
     /// The metrics that clients push.
     pub clients: ClientTelemetry,
     /// True if this node serves its metrics (`ottla.metrics.listener` is set). Request latencies are measured only in

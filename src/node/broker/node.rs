@@ -29,6 +29,7 @@ use crate::schema_registry::SchemaRegistry;
 use crate::security::Security;
 use crate::share::Share;
 use crate::storms::Storms;
+use crate::topic_use::TopicUse;
 use crate::transactions::TransactionCoordinators;
 
 /// The components that request handlers use. None of them holds a strong reference to the node.
@@ -39,6 +40,7 @@ pub struct Node {
     pub groups: Arc<GroupCoordinators>,
     pub group_watch: Arc<GroupWatch>,
     pub storms: Arc<Storms>,
+    pub topic_use: Arc<TopicUse>,
     pub transactions: Arc<TransactionCoordinators>,
     pub share: Arc<Share>,
     /// `None` if the schema registry is off.
@@ -146,6 +148,7 @@ impl Node {
                 group_watch: Arc::new(GroupWatch::new(replicas.clone(), groups.clone(), connector)),
                 groups,
                 storms: Arc::new(Storms::new(replicas.clone())),
+                topic_use: Arc::new(TopicUse::new(replicas.clone())),
                 share,
                 transactions: Arc::new(TransactionCoordinators::new(connector, me.clone(), me.clone())),
                 registry,

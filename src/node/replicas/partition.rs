@@ -6,6 +6,7 @@ mod following;
 mod future_replica;
 mod health;
 mod invariants;
+mod last_use;
 mod leading;
 mod lone_syncs;
 mod mirrored;
@@ -39,6 +40,7 @@ use crate::purgatory::{Alarms, DelayedFetches, Watchers};
 pub(crate) use contact::InSyncFollower;
 pub use following::{FetchedRecords, FollowerError};
 pub use future_replica::{FutureReplica, ReplaceLogError};
+pub use last_use::LastUse;
 pub use leading::{Acks, LeaderAppend, LeaderAppendError};
 pub use mirrored::Copied;
 use role_lock::RoleLock;
@@ -86,6 +88,8 @@ pub struct Partition {
     pub metrics: Arc<TopicMetrics>,
     /// The rates at which clients write to this replica and read from it.
     pub traffic: ReplicaTraffic,
+    /// When clients have last written to this replica and read from it.
+    pub last_use: LastUse,
     /// Validation rules for record batches, from the topic's configuration.
     pub rules: ArcSwap<Rules>,
     /// True if no other replica has led the partition since this one did.
@@ -164,6 +168,7 @@ impl Partition {
             delayed_deletes: Watchers::default(),
             metrics: Arc::default(),
             traffic: ReplicaTraffic::new(host::clock::uptime()),
+            last_use: LastUse::new(host::clock::uptime()),
             rules: ArcSwap::from_pointee(rules),
             was_last_leader: AtomicBool::new(false),
             health: Mutex::default(),

@@ -132,6 +132,11 @@ impl Authenticator {
         self.state.lock().authenticated.as_ref().map(|it| it.user.clone())
     }
 
+    /// Returns the mechanism of the last successful authentication.
+    pub(crate) fn mechanism(&self) -> Option<Mechanism> {
+        self.state.lock().authenticated.as_ref().map(|it| it.mechanism)
+    }
+
     /// Handles a frame of the SASL exchange, or closes the connection if the request is not allowed now. Returns `None`
     /// for an allowed request that is not part of the exchange; the caller must handle that request.
     pub(crate) async fn handle(&self, frame: &Bytes, session: &Arc<Session>) -> Option<RequestOutcome> {

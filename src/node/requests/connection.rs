@@ -106,6 +106,20 @@ impl Connection {
         &self.session
     }
 
+    /// Returns how the client has logged in: its SASL mechanism, or `certificate`. Empty if it has not logged in.
+    pub fn mechanism(&self) -> &'static str {
+        match &self.authenticator {
+            Some(authenticator) => authenticator.mechanism().map_or("", security::Mechanism::name),
+            None if self.peer.certificate.is_some() => "certificate",
+            None => "",
+        }
+    }
+
+    /// Returns the client's session, for a caller that keeps it.
+    pub fn shared_session(&self) -> Arc<Session> {
+        self.session.clone()
+    }
+
     /// Decodes a request's header. Returns `None` if it is invalid; the caller must then close the connection.
     pub fn decode_header(&mut self, apis: &[Api], frame: &mut Bytes) -> Option<Context> {
         let request = frame.clone();
@@ -217,6 +231,7 @@ mod tests {
             certificate: None,
             number: 1,
             closer: net::Closer::default(),
+            meter: Arc::default(),
         };
         let config = Arc::new(NodeConfig::from_settings(preset::single_node()).unwrap());
         let logins = LoginSettings::default();

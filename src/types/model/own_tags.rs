@@ -24,6 +24,10 @@ own_tags! {
     TRAFFIC_QUERY = 0x4f44, "DescribeCluster request: the bytes that clients write and read.";
     TRAFFIC_REPORT = 0x4f45, "DescribeCluster response: the answer to that.";
     LASTING_USE = 0x4f5a, "An offset's record in `__consumer_offsets`: the group has been committing for a long time.";
+    CONNECTED_CLIENTS = 0x4f60, "DescribeCluster: the clients that are connected to a broker.";
+    TOPIC_USE_QUERY = 0x4f61, "DescribeCluster request: when topics were last written and read.";
+    TOPIC_USE_REPORT = 0x4f62, "DescribeCluster response: the answer to that.";
+    SCAN = 0x4f63, "Fetch request: a tool inspects the records, which does not count as a use of their topic.";
     APPLIED_OFFSET = 0x4f74, "Envelope response: the last metadata offset that the controller has applied.";
     GROUP_HISTORY = 0x4f75, "The APIs that describe groups: why a group has rebalanced.";
     TOPIC_PRODUCERS = 0x4f76, "DescribeProducers: the clients that write to a topic.";

@@ -4,11 +4,13 @@
 //! ignores the empty field, and other clients ignore tags that they do not know.
 
 mod clients;
+mod connected;
 mod healing;
 mod peers;
 mod recent;
 mod registry;
 mod space;
+mod topic_use;
 mod traffic;
 mod troubles;
 
@@ -19,11 +21,13 @@ use model::{Timestamp, own_tags};
 use sorting::Collect as _;
 
 pub use self::clients::*;
+pub use self::connected::*;
 pub use self::healing::*;
 pub use self::peers::*;
 pub use self::recent::*;
 pub use self::registry::*;
 pub use self::space::*;
+pub use self::topic_use::*;
 pub use self::traffic::*;
 pub use self::troubles::*;
 use crate::schema;

@@ -29,6 +29,12 @@ impl ShareGroup {
         if self.is_empty() { GroupState::Empty } else { GroupState::Stable }
     }
 
+    /// Returns the topics that members subscribe to, and those for which the group has state. A topic may occur twice.
+    pub(crate) fn used_topics(&self) -> impl Iterator<Item = &TopicName> {
+        let with_state = self.partitions.initialized.values().chain(self.partitions.initializing.values());
+        self.topics.keys().chain(with_state.map(|(name, _)| name))
+    }
+
     /// Changes a member, or creates it.
     fn update_member(&mut self, id: &str, change: impl FnOnce(&mut Member)) {
         let mut member = self.member(id).map_or_else(|| Member::new(id), |old| Member::clone(old));

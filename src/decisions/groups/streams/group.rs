@@ -70,6 +70,11 @@ impl StreamsGroup {
         self.readers.get(topic)
     }
 
+    /// Returns the topics that the topology reads.
+    pub(crate) fn source_topics(&self) -> impl Iterator<Item = &TopicName> {
+        self.readers.keys()
+    }
+
     /// The number of tasks that members hold, in any role.
     pub(super) fn held_tasks(&self) -> usize {
         self.holders.size()

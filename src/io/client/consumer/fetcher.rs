@@ -12,6 +12,7 @@ use kafka_protocol::messages::{FetchRequest, FetchResponse};
 use model::batch::{BatchError, Batches};
 use model::{ErrorCode, TopicName, TopicPartition, Uuid};
 use sorting::Collect as _;
+use wire::own_fields::{self, Scan, TaggedFields};
 
 use super::fetched::{ConsumedRecord, Fetched, damaged};
 use super::position::Position;
@@ -39,6 +40,8 @@ pub struct Fetcher {
     is_read_committed: bool,
     /// The fetch size per partition, in bytes.
     max_partition_bytes: i32,
+    /// The tagged fields of each request.
+    request_fields: TaggedFields,
     /// The partitions that have not been read to their end offset yet.
     partitions: BTreeMap<TopicPartition, Partition>,
     /// The leader of each partition; -1 if it has none.
@@ -96,6 +99,7 @@ impl Fetcher {
             cluster,
             is_read_committed,
             max_partition_bytes: MAX_PARTITION_BYTES,
+            request_fields: TaggedFields::new(),
             partitions,
             leaders: BTreeMap::new(),
             ids: BTreeMap::new(),
@@ -111,6 +115,11 @@ impl Fetcher {
     /// Sets the fetch size per partition (`max.partition.fetch.bytes`). The first batch may exceed it.
     pub fn with_max_partition_bytes(self, max_partition_bytes: i32) -> Self {
         Self { max_partition_bytes, ..self }
+    }
+
+    /// Tells the brokers that the records are only inspected, so that `ottla topic list` does not count a read.
+    pub fn scanning(self) -> Self {
+        Self { request_fields: own_fields::request::<Scan>(), ..self }
     }
 
     /// Stops fetching the partitions for which `is_needed` returns false.
@@ -275,6 +284,7 @@ impl Fetcher {
             .with_max_bytes(MAX_BYTES)
             .with_isolation_level(i8::from(self.is_read_committed))
             .with_session_epoch(-1)
+            .with_unknown_tagged_fields(self.request_fields.clone())
             .with_topics(leaders::by_topic(partitions.iter().copied()).into_iter().map(topic).collect())
     }
 

@@ -69,7 +69,7 @@ pub fn registration_request(
 }
 
 /// Registers this incarnation of the broker. On return the published metadata includes the registration, and
-/// therefore all earlier metadata changes.
+/// therefore all earlier metadata changes. Returns the epoch of the registration that this one replaces, if any.
 ///
 /// # Errors
 /// The controller rejects the broker or has forgotten its topics, or no controller has registered the broker within
@@ -80,15 +80,16 @@ pub async fn register(
     logs: &Arc<LogManager>,
     replacement: &Replacement,
     registration: BrokerRegistration,
-) -> anyhow::Result<()> {
-    let published = register_incarnation(metadata, controllers, logs, replacement, registration).await?;
+) -> anyhow::Result<Option<BrokerEpoch>> {
+    let Registered { published, replaced_epoch } =
+        register_incarnation(metadata, controllers, logs, replacement, registration).await?;
     // Another process may have registered with the same id just after us. The metadata then has that process's replica
     // assignment, which must not be applied to our logs. Fail the start, as if the other process had registered first.
     if replacement.check(metadata, &published.image) {
         bail!("another process has registered as broker {} while this one was starting", metadata.id());
     }
     metadata.publish(published);
-    Ok(())
+    Ok(replaced_epoch)
 }
 
 /// Registers this broker again as if it had crashed, so that the controller removes its replicas from the eligible
@@ -109,22 +110,29 @@ pub async fn register_as_unclean(
     register_incarnation(metadata, controllers, logs, replacement, registration).await.map(drop)
 }
 
-/// Returns metadata that includes the new registration.
+/// The result of a registration.
+struct Registered {
+    /// Metadata that includes the new registration.
+    published: Published,
+    /// The epoch of the broker's previous registration, if it had one.
+    replaced_epoch: Option<BrokerEpoch>,
+}
+
 async fn register_incarnation(
     metadata: &MetadataCache,
     controllers: &Controllers,
     logs: &Arc<LogManager>,
     replacement: &Replacement,
     registration: BrokerRegistration,
-) -> anyhow::Result<Published> {
+) -> anyhow::Result<Registered> {
     let request = registration_request(metadata, metadata.cluster_id(), registration);
     replacement.note_own(Uuid(request.incarnation_id));
     let timeout_ms = metadata.config().kraft.initial_broker_registration_timeout_ms.max(1);
     let deadline = host::clock::monotonic().plus_ms(timeout_ms.unsigned_abs().into());
     let mut wait = LastingWait::default();
-    let epoch = loop {
+    let Epochs { new: epoch, replaced: replaced_epoch } = loop {
         let reason = match try_to_register(metadata, controllers, logs, &request).await? {
-            Ok(epoch) => break epoch,
+            Ok(epochs) => break epochs,
             Err(reason) => reason,
         };
         if wait.should_report(&reason) {
@@ -144,7 +152,13 @@ async fn register_incarnation(
         .context("timed out waiting for this broker's registration in the metadata log")?;
     let image = Image::clone(&applied.image);
     info!(epoch = epoch.0, "registered with the controller");
-    Ok(Published { image, offset: applied.end.0 - 1 })
+    Ok(Registered { published: Published { image, offset: applied.end.0 - 1 }, replaced_epoch })
+}
+
+/// The broker epochs of an accepted registration, and of the one before it.
+struct Epochs {
+    new: BrokerEpoch,
+    replaced: Option<BrokerEpoch>,
 }
 
 /// Makes one attempt to register. The inner error is the reason to try again.
@@ -153,7 +167,7 @@ async fn try_to_register(
     controllers: &Controllers,
     logs: &Arc<LogManager>,
     request: &BrokerRegistrationRequest,
-) -> anyhow::Result<Result<BrokerEpoch, String>> {
+) -> anyhow::Result<Result<Epochs, String>> {
     let image = match controllers.current_image() {
         Ok(image) => image,
         Err(error) => return Ok(Err(error.to_string())),
@@ -165,7 +179,10 @@ async fn try_to_register(
         Err(error) => return Ok(Err(error.to_string())),
     };
     match ErrorCode::from_code(response.error_code).unwrap_or(ErrorCode::UnknownServerError) {
-        ErrorCode::None => Ok(Ok(BrokerEpoch(response.broker_epoch))),
+        ErrorCode::None => {
+            let replaced = image.brokers.get(&id).map(|broker| broker.broker_epoch);
+            Ok(Ok(Epochs { new: BrokerEpoch(response.broker_epoch), replaced }))
+        }
         // Both errors are temporary. A duplicate registration ends when this broker's previous incarnation is
         // fenced. NOT_CONTROLLER ends when another controller takes over.
         error @ (ErrorCode::DuplicateBrokerRegistration | ErrorCode::NotController) => Ok(Err(error.name().to_owned())),

@@ -32,6 +32,7 @@ pub fn write(page: &mut Page, broker: &BrokerSources, connections: &ConnectionCo
     }
     broker.metrics.errors.write(page);
     broker.metrics.connections.write(page);
+    broker.metrics.connected.write(page);
     let sessions = &broker.fetch_sessions;
     page.value(&metrics::FETCH_SESSIONS, sessions.len() as f64);
     page.value(&metrics::FETCH_SESSION_PARTITIONS, sessions.partitions() as f64);

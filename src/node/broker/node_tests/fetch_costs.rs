@@ -51,8 +51,9 @@ fn reads_of_this_thread() -> u64 {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_response_searches_no_more_partitions() {
     let pair = start_behind(&[]).await;
-    let [few, many] = [10, 100]
-        .map(|times| fetch(&pair, Reader::Consumer { from_followers: false, wants_every_batch: false }, times));
+    let [few, many] = [10, 100].map(|times| {
+        fetch(&pair, Reader::Consumer { from_followers: false, wants_every_batch: false, is_scan: false }, times)
+    });
     assert_eq!((few.0 / BATCH, many.0 / BATCH), (2, 2));
     assert!(many.1 < few.1 + 5, "{few:?} and {many:?}");
     pair.stop().await;

@@ -114,7 +114,10 @@ impl RunningBroker {
         let (log_dirs, previous_epoch) = (logs.online_ids(), logs.previous_broker_epoch());
         let registration = BrokerRegistration { endpoints, log_dirs, previous_epoch };
         let replacement = &lifecycle.replacement;
-        lifecycle::register(&metadata, &controllers, &logs, replacement, registration.clone()).await?;
+        let replaced_epoch =
+            lifecycle::register(&metadata, &controllers, &logs, replacement, registration.clone()).await?;
+        // The shutdown marker alone does not show who has run last: the disks may have been restored from a snapshot.
+        node.topic_use.restore(replaced_epoch.filter(|epoch| *epoch == previous_epoch)).await;
         // Load the quotas that were set while this broker was not running. The publisher applies only later changes.
         node.quotas.update(&metadata.published().image);
         let peers = RestartedPeers::new(metadata.clone(), lifecycle.clone(), images.clone(), connector.pool("reach"));
@@ -158,6 +161,7 @@ impl RunningBroker {
         housekeeping.push(replicas.waiting.start());
         housekeeping.push(peers.start(tasks));
         housekeeping.push(node.storms.start());
+        housekeeping.push(node.topic_use.start());
         housekeeping.push(node.group_watch.start());
         let cleaner = Cleaner::start(tasks, replicas.clone(), |config| cleaner_bytes(config, host::limits::memory()));
         let isr_changes = replicas.isr.start(tasks);
@@ -271,6 +275,7 @@ impl Serving {
         // Stop the metadata publisher before the fetchers and coordinators, so that it cannot restart them or open new
         // logs.
         self.publishing.stop().await;
+        self.node.topic_use.close().await;
         self.node.replicas.stop().await;
         self.node.groups.resign();
         self.node.transactions.resign();

@@ -9,10 +9,11 @@ use net::{Caller, Callers, Frame, PeerInfo};
 use requests::Connection;
 use requests::client_ids::{broker_named_in, client_id};
 use telemetry::{ClientIdentity, RequestMetrics};
-use wire::{RemovedVersion, Rewritten};
+use wire::{Context, RemovedVersion, Rewritten};
 
 use crate::apis::{APIS, dispatch};
 use crate::client_quotas::RequestTimer;
+use crate::metrics::connected::Listed;
 use crate::metrics::connections::Counted;
 use crate::node::Node;
 use crate::storms::{Created, Storms};
@@ -27,6 +28,23 @@ pub struct Served {
     counted: Counted,
     /// Where to count the connection; `None` once it has been counted.
     uncounted: Option<Arc<Storms>>,
+    /// The entry in the list of connected clients; `None` until the connection is counted.
+    listed: Option<Listed>,
+}
+
+impl Service {
+    /// Returns true for a `client.id` that the nodes of this cluster use. Any client can send such an id.
+    fn names_a_node(&self, client_id: &str) -> bool {
+        let is_registered = |id| self.0.metadata.with_image(|image| image.brokers.contains_key(&id));
+        client_id == LIVENESS_CLIENT_ID || broker_named_in(client_id).is_some_and(is_registered)
+    }
+
+    /// Returns true if a request comes from a node of this cluster. A client id alone does not prove that.
+    fn is_from_node(&self, context: &Context) -> bool {
+        self.names_a_node(context.client_id())
+            && *context.session().listener == *self.0.config().listeners.inter_broker
+            && self.0.security.may_replicate(context)
+    }
 }
 
 impl Drop for Served {
@@ -45,7 +63,7 @@ impl net::Service for Service {
     fn connected(&self, peer: PeerInfo) -> Served {
         let connection = Connection::new(peer, &self.0.config(), &self.0.security.logins, || self.0.security.clone());
         let counted = self.0.metrics.connections.open(&connection.peer.listener);
-        Served { connection, counted, uncounted: Some(self.0.storms.clone()) }
+        Served { connection, counted, uncounted: Some(self.0.storms.clone()), listed: None }
     }
 
     fn request_max_bytes(&self, Served { connection, .. }: &Served) -> Option<i32> {
@@ -61,8 +79,7 @@ impl net::Service for Service {
     /// such a descriptor.
     fn caller(&self, request: &[u8]) -> Caller {
         let client_id = client_id(request).unwrap_or_default();
-        let is_registered = |id| self.0.metadata.with_image(|image| image.brokers.contains_key(&id));
-        if client_id == LIVENESS_CLIENT_ID || broker_named_in(client_id).is_some_and(is_registered) {
+        if self.names_a_node(client_id) {
             Caller::Peer
         } else if client_id.starts_with("ottla") {
             Caller::Tool
@@ -96,7 +113,7 @@ impl net::Service for Service {
     }
 
     async fn request(&self, served: &mut Served, frame: Frame) -> net::RequestOutcome {
-        let Served { connection, counted, uncounted } = served;
+        let Served { connection, counted, uncounted, listed } = served;
         connection.metrics_slot = None;
         let Frame { mut bytes, permit } = frame;
         if let Some(outcome) = connection.authenticate(&bytes).await {
@@ -115,6 +132,7 @@ impl net::Service for Service {
         let Some(context) = connection.decode_header(APIS, &mut bytes) else { return net::RequestOutcome::Close };
         if let Some(storms) = uncounted.take_if(|_| connection.request_max_bytes().is_none()) {
             storms.count(Created::Connections, &context, 1);
+            *listed = Some(self.0.metrics.connected.add(connection, context.client_id(), self.is_from_node(&context)));
         }
         connection.metrics_slot = crate::metrics::request_slot(&context);
         let key = context.key();

@@ -1,6 +1,7 @@
 //! Tests of whole nodes, over their sockets.
 
 mod accidents;
+mod audit_list;
 mod authentication;
 mod bad_sectors;
 mod batch_costs;
@@ -45,4 +46,5 @@ mod test_client;
 mod test_port;
 mod tier_stores;
 mod tiered_heads;
+mod topic_use;
 mod transactions;

@@ -59,7 +59,11 @@ impl ReplicaManager {
         let append = validation
             .outcome
             .and_then(|validated| self.append_valid(turn, partition, validated, params))
-            .inspect_err(|failed| metrics.failed_produce_requests.add(u64::from(is_unexpected(failed.error))))?;
+            .inspect_err(|failed| {
+                metrics.failed_produce_requests.add(u64::from(is_unexpected(failed.error)));
+                // A topic is still in use if its producer's records are refused, for example on a full disk.
+                partition.last_use.note_write(host::clock::uptime());
+            })?;
         metrics.bytes_in.add(validation.sent_bytes as u64);
         partition.traffic.add_in(validation.sent_bytes as u64, host::clock::uptime());
         metrics.messages_in.add(append.appended.record_count());

@@ -61,6 +61,8 @@ pub enum Reader {
         from_followers: bool,
         /// True for a mirror, which needs the empty batches too.
         wants_every_batch: bool,
+        /// True if Ottla only inspects the records, which does not count as a use of their topic.
+        is_scan: bool,
     },
     /// A follower and its broker epoch (-1 if unknown). It sees all records, and its fetch offset shows how far it has
     /// replicated.

@@ -19,7 +19,7 @@ use crate::read::{Batches, ReadFailure, Records};
 use crate::tests::{LEADER_EPOCH, TestBroker};
 use crate::{Acks, FetchIsolation, LeaderAppend, Partition};
 
-const CONSUMER: Reader = Reader::Consumer { from_followers: false, wants_every_batch: false };
+const CONSUMER: Reader = Reader::Consumer { from_followers: false, wants_every_batch: false, is_scan: false };
 const FOLLOWER: Reader = Reader::Follower(NodeId(2), BrokerEpoch(12));
 const ACKS_ALL: AppendParams = AppendParams { acks: Acks::All, transaction: TransactionCheck::Ongoing };
 const LONG: Duration = Duration::from_secs(600);

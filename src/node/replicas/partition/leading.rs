@@ -88,6 +88,7 @@ impl Partition {
         acks: Acks,
         now: Timestamp,
     ) -> Result<LeaderAppend, LeaderAppendError> {
+        self.last_use.note_write(host::clock::uptime());
         let role = self.role.hold();
         let Role::Leader { leader, leader_term, acknowledged_early } = &*role else {
             return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));

@@ -48,7 +48,9 @@ impl Partition {
                 log.reset(Beginning::after(log.producers_below(start)).skipped(), now)?;
             }
             log.set_mirrored_tail(self.is_compacted_copy(log))?;
-            self.traffic.add_in(copied.bytes.len() as u64, host::clock::uptime());
+            let uptime = host::clock::uptime();
+            self.traffic.add_in(copied.bytes.len() as u64, uptime);
+            self.last_use.note_write(uptime);
             log.append_fetched(copied.bytes, log.start_offset(), LeaderEpoch(epoch.0 - 1), now)
         })
     }

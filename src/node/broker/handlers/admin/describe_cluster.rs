@@ -6,7 +6,7 @@ use model::ErrorCode;
 use requests::FileSlice;
 use requests::text::{text, text_or_null};
 use requests::{BROKERS, CONTROLLERS};
-use wire::own_fields::TrafficQuery;
+use wire::own_fields::{ConnectedClients, TopicUseQuery, TrafficQuery};
 use wire::{Context, Handle, HandlerResponse, own_fields};
 
 use crate::node::Node;
@@ -58,6 +58,9 @@ impl Handle<DescribeClusterRequest> for Node {
     }
 
     fn has_long_response(&self, _context: &Context, request: &DescribeClusterRequest) -> bool {
-        own_fields::is_requested::<TrafficQuery>(&request.unknown_tagged_fields)
+        let fields = &request.unknown_tagged_fields;
+        own_fields::is_requested::<TrafficQuery>(fields)
+            || own_fields::is_requested::<TopicUseQuery>(fields)
+            || own_fields::is_requested::<ConnectedClients>(fields)
     }
 }

@@ -18,7 +18,7 @@ use replication::fetch_sessions::{self, INITIAL_EPOCH, PartitionKey, PartitionSt
 use requests::FileSlice;
 use requests::admission::LONG_REQUEST_ENTRIES;
 use wire::fetch::{self, Endpoint};
-use wire::own_fields::{self, RepairFetch};
+use wire::own_fields::{self, CONSOLE_CLIENT_ID, RepairFetch, Scan};
 use wire::{Chunk, Context, Handle, HandlerResponse};
 
 use crate::node::Node;
@@ -54,6 +54,11 @@ impl Handle<FetchRequest> for Node {
 /// Returns the id of the fetching follower; negative for a consumer.
 fn replica_of(request: &FetchRequest) -> i32 {
     request.replica_id.0.max(request.replica_state.replica_id.0)
+}
+
+/// Returns true if the console or a tool only inspects the records, which does not count as a use of their topic.
+fn is_scan(context: &Context, request: &FetchRequest) -> bool {
+    context.client_id() == CONSOLE_CLIENT_ID || own_fields::is_requested::<Scan>(&request.unknown_tagged_fields)
 }
 
 fn session_request(context: &Context, request: FetchRequest, replica_id: i32) -> fetch_sessions::SessionRequest {
@@ -166,6 +171,7 @@ impl Node {
                 _ => Reader::Consumer {
                     from_followers: context.reads_from_followers(),
                     wants_every_batch: request.unknown_tagged_fields.contains_key(&mirroring::TAG),
+                    is_scan: is_scan(context, request),
                 },
             },
             client_rack: match replica_id < 0 && context.reads_from_followers() {

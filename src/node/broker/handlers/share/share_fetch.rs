@@ -121,11 +121,24 @@ fn begin(node: &Node, context: &Context, request: &ShareFetchRequest) -> Result<
             batch_size: request.batch_size.into(),
         };
         let [min_bytes, max_bytes] = [request.min_bytes.min(max_bytes), max_bytes].map(|bytes| bytes.max(0) as usize);
+        note_reads(node, &partitions);
         let partitions = partitions.into_iter();
         delivery.counters.fetches.increment();
         ShareFetch::new(delivery.clone(), (member, settings), FetchLimits { demand, min_bytes, max_bytes }, partitions)
     });
     Ok(Begun { acknowledging, fetch, lock_ms: settings.rules.lock_ms })
+}
+
+/// Records the fetch as a use of each partition that is not refused, for `ottla topic list`.
+fn note_reads(node: &Node, partitions: &[(SessionPartition, Option<ErrorCode>)]) {
+    let now = host::clock::uptime();
+    for ((topic_id, index), refusal) in partitions {
+        if refusal.is_none()
+            && let Some(hosted) = node.replicas.partitions.get(*topic_id, *index)
+        {
+            hosted.last_use.note_read(now);
+        }
+    }
 }
 
 async fn run(node: &Node, context: &Context, mut fetch: ShareFetch, deadline: Instant) -> ShareFetch {

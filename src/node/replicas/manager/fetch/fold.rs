@@ -37,6 +37,10 @@ impl ReplicaManager {
         let limit = if copies { params.max_bytes.min(COPIED_BYTES) } else { params.max_bytes };
         let mut response =
             ResponseSize { limit, bytes: 0, has_left_records: false, is_full: false, has_remote_read: false };
+        let used_at = match params.reader {
+            Reader::Consumer { is_scan: false, .. } => Some(host::clock::uptime()),
+            Reader::Consumer { .. } | Reader::Follower(..) | Reader::Repairer => None,
+        };
         for (at, requested) in requested.iter().enumerate() {
             let delayed = delayed.map(|delayed| (delayed, at));
             let context = ReadContext { params, selector: selector.as_ref(), delayed };
@@ -46,6 +50,9 @@ impl ReplicaManager {
                 .map_err(|error| ReadFailure::Error(*error))
                 .and_then(|partition| self.read_partition(partition, requested, context, &mut response));
             if let Ok(partition) = &replica {
+                if let Some(now) = used_at {
+                    partition.last_use.note_read(now);
+                }
                 partition.metrics.fetch_requests.increment();
                 let has_failed = read.as_ref().is_err_and(|failure| is_unexpected(failure.code()));
                 partition.metrics.failed_fetch_requests.add(u64::from(has_failed));

@@ -6,8 +6,8 @@ use replication::producers::end_of_mirror;
 use super::*;
 
 const OLD: Reader = CONSUMER;
-const NEW: Reader = Reader::Consumer { from_followers: true, wants_every_batch: false };
-const MIRROR: Reader = Reader::Consumer { from_followers: true, wants_every_batch: true };
+const NEW: Reader = Reader::Consumer { from_followers: true, wants_every_batch: false, is_scan: false };
+const MIRROR: Reader = Reader::Consumer { from_followers: true, wants_every_batch: true, is_scan: false };
 
 /// A partition with one batch for each letter of a text: `r` has a record, `e` is empty, and `s` is a stop record. A
 /// `|` begins a new segment.

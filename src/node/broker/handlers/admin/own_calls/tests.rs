@@ -152,6 +152,8 @@ fn example(call: Call) -> TaggedFields {
         Call::ControllersAudit => request::<own_fields::ControllersAudit>(),
         Call::BusiestClients => request::<own_fields::BusiestClients>(),
         Call::Refusals => request::<own_fields::RecentRefusals>(),
+        Call::ConnectedClients => request::<own_fields::ConnectedClients>(),
+        Call::TopicUse => with(&own_fields::TopicUseQuery { asks_for_needs: true, ..Default::default() }),
         Call::GroupWarnings => request::<own_fields::GroupWarnings>(),
         Call::Traffic => with(&TrafficQuery { has_all_topics: true, ..Default::default() }),
         Call::InFlight => with(&InFlightQuery { group: SECRET.to_owned(), ..Default::default() }),
@@ -170,6 +172,10 @@ fn is_served(call: Call, answer: &TaggedFields) -> bool {
         Call::MirrorQuery | Call::MirrorOrder => {
             let result = Result::<Answer, Refusal>::from_fields(answer).unwrap();
             !result.is_err_and(|refusal| refusal.code == ErrorCode::ClusterAuthorizationFailed.code())
+        }
+        Call::TopicUse => {
+            let report: own_fields::TopicUseReport = own_fields::get(answer).unwrap();
+            !report.topics.is_empty() || !report.needs.is_empty()
         }
         _ => !answer.is_empty(),
     }
@@ -203,7 +209,10 @@ async fn a_user_without_rights_learns_and_changes_nothing() {
     let mut stranger = User::log_in(&node, "stranger").await;
     let mut viewer = User::log_in(&node, "viewer").await;
     assert_eq!(stranger.served_calls().await, []);
-    assert_eq!(viewer.served_calls().await, [Call::BusiestClients, Call::Refusals, Call::MirrorQuery]);
+    assert_eq!(
+        viewer.served_calls().await,
+        [Call::BusiestClients, Call::Refusals, Call::ConnectedClients, Call::MirrorQuery]
+    );
     assert_eq!(admin.served_calls().await, Vec::from_iter(CALLS.iter().map(|(call, ..)| *call)));
 
     let traffic: own_fields::TrafficReport = own_fields::get(&stranger.call(example(Call::Traffic)).await).unwrap();
