@@ -1,9 +1,9 @@
-//! The Clients page. It lists the clients that were refused, the clients that create the most resources, and the
-//! metrics that clients push to this broker (KIP-714).
+//! The Clients page. It lists the connected clients, the bytes of each principal, the clients that were refused, the
+//! clients that create the most resources, and the metrics that clients push to this broker (KIP-714).
 
 use maud::{Markup, html};
 use telemetry::clients::{ClientMetric, ClientReport};
-use tools::queries::{self, BusyClient};
+use tools::queries::{self, BusyClient, CONSOLE_CLIENT_ID, ConnectedClient, PrincipalTraffic};
 
 use crate::command::Command;
 use crate::failure::Failure;
@@ -13,6 +13,8 @@ use crate::visit::Visit;
 
 /// The number of rows in the list of the clients that create the most.
 const BUSIEST: usize = 15;
+/// The number of rows in the list of principals.
+const PRINCIPALS: usize = 15;
 /// The number of rows in the list of refused clients.
 const REFUSED: usize = 50;
 /// The metric columns of the client list, as (title, metric name suffix). If several of a client's metrics have the
@@ -31,6 +33,9 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
         let found = clients.into_iter().find(|client| client.id.to_string() == id);
         return found.map(|client| metrics(&client)).ok_or_else(|| Failure::NotFound(format!("client {id} is gone")));
     }
+    if visit.request.parameter("view") == Some("connected") {
+        return connected(visit).await;
+    }
     let title = "Clients that push their metrics to this broker";
     let content = if clients.is_empty() {
         let command = Command::new(["config", "set"]).option("client-metrics", "all");
@@ -46,14 +51,66 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
         layout::card_with(title, filter, table().paged(visit.request, clients))
     };
     let brokers = visit.cluster.broker_ids().await.map_err(queries::ToolError::from)?;
-    let busiest = queries::busiest_clients(&mut visit.cluster, &brokers).await;
+    let mut busiest = queries::busiest_clients(&mut visit.cluster, &brokers).await;
+    // The console opens connections for each page that it shows.
+    busiest.retain(|it| it.is_storm || it.client_id != CONSOLE_CLIENT_ID || it.what != "connections");
+    let all = queries::clients(&mut visit.cluster).await?;
     let refused = queries::refusals(&mut visit.cluster, &brokers).await;
     let content = html! {
+        (principals(&all.principals[..all.principals.len().min(PRINCIPALS)]))
         (refusals(&refused[..refused.len().min(REFUSED)]))
         (creations(&busiest[..busiest.len().min(BUSIEST)]))
         (content)
     };
-    Ok(View::new("Clients", "Clients", content))
+    let actions = layout::button("Connected clients", "/clients?view=connected");
+    Ok(View { actions, ..View::new("Clients", "Clients", content) })
+}
+
+/// Lists the connected clients. They have a page of their own, because a page can have only one paged table.
+async fn connected(visit: &mut Visit<'_>) -> Result<View, Failure> {
+    let mut clients = queries::clients(&mut visit.cluster).await?.clients;
+    clients.retain(|client| !client.identity.is_internal);
+    let searched = |client: &ConnectedClient| {
+        let it = &client.identity;
+        [&it.principal, &it.client_id, &it.host, &it.listener, &it.mechanism, &it.software()]
+            .map(String::as_str)
+            .join("\n")
+    };
+    let filter = table::filter(visit.request, "name", &mut clients, searched);
+    let title = format::counted(clients.len(), "client");
+    let table = Table::<ConnectedClient>::new("No clients found.")
+        .text("Client", |it| html! { span.name { (it.identity.client_id) } div.quiet { (it.identity.host) } })
+        .by_text(|it| &it.identity.client_id)
+        .text("Principal", |it| html! { (it.identity.principal) })
+        .by_text(|it| &it.identity.principal)
+        .text("Login", |it| html! { (it.identity.mechanism) div.quiet { (it.identity.listener) } })
+        .by_text(|it| &it.identity.mechanism)
+        .wide()
+        .text("Software", |it| html! { (it.identity.software()) })
+        .by_text(|it| it.identity.software_name.as_deref().unwrap_or_default())
+        .number("Connections", |it| Some(it.connections), format::number)
+        .wide()
+        .number("In", |it| Some(it.bytes_in), format::bytes)
+        .wide()
+        .number("Out", |it| Some(it.bytes_out), format::bytes)
+        .wide();
+    let content = html! {
+        (layout::card_with(&title, filter, table.paged(visit.request, clients)))
+        p.caption { "The bytes are those of the open connections. The nodes and the console are left out." }
+    };
+    Ok(View::new("Connected clients", "Clients", content).under("Clients", "/clients"))
+}
+
+fn principals(busiest: &[PrincipalTraffic]) -> Markup {
+    let name = |it: &PrincipalTraffic| {
+        html! { a.name href=(link("/clients", &[("view", "connected"), ("name", &it.principal)])) { (it.principal) } }
+    };
+    let table = Table::<PrincipalTraffic>::new("No broker has reported its clients.")
+        .text("Principal", name)
+        .number("Connections", |it| Some(it.connections), format::number)
+        .number("In", |it| Some(it.bytes_in), format::bytes)
+        .number("Out", |it| Some(it.bytes_out), format::bytes);
+    layout::card("Who has transferred the most since each broker started", table.all(busiest))
 }
 
 fn refusals(refused: &[(i32, queries::RecentRefusal)]) -> Markup {

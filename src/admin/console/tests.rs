@@ -12,6 +12,7 @@ mod search;
 #[path = "../../node/broker/test_port.rs"]
 mod test_port;
 mod traffic;
+mod usage;
 mod users;
 
 use std::io::{Read, Write};

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use model::TopicPartition;
 use model::acl::AclOperation;
 use telemetry::activity::Traffic;
-use tools::queries::{self, PartitionState, is_internal};
+use tools::queries::{self, PartitionState, TopicUsage, is_internal};
 
 use crate::failure::Failure;
 use crate::layout::table::{self, Table};
@@ -29,25 +29,55 @@ pub struct Row {
     traffic: Option<Traffic>,
     /// The latest rates of incoming bytes.
     trend: Vec<Option<f32>>,
+    usage: TopicUsage,
 }
 
 pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let request = visit.request;
     let mut rows = rows(&queries::partition_states(&mut visit.cluster, None).await?);
-    let title = format::counted(rows.len(), "topic");
+    let unused = request.parameter("unused").filter(|text| !text.is_empty());
+    let unused_ms = unused.map(queries::parse_duration).transpose().map_err(Failure::invalid)?;
+    let usage = queries::topic_usage(&mut visit.cluster, unused_ms).await?;
+    for row in &mut rows {
+        row.usage = usage.topics.get(&row.name).copied().unwrap_or_default();
+    }
+    let mut title = format::counted(rows.len(), "topic");
+    if let Some(unused) = unused {
+        rows.retain(|row| usage.unused.contains(&row.name));
+        title = format!("{} unused for {unused}", format::counted(rows.len(), "topic"));
+    }
     let filter = table::filter(request, "name", &mut rows, |row| row.name.clone());
     let needed = table::needed(request, rows.len());
     measure(visit, &mut rows[needed]).await;
+    let mut table = table(visit.may(AclOperation::Describe))
+        .right("Last write", |row| last_use(&row.usage, row.usage.last_write))
+        .by_number(|row| Some(row.usage.last_write?.timestamp))
+        .wide()
+        .right("Last read", |row| last_use(&row.usage, row.usage.last_read))
+        .by_number(|row| Some(row.usage.last_read?.timestamp))
+        .wide();
+    if unused.is_some() {
+        table = table.right("Watched for", |row| html! { (row.usage.format_watched()) }).wide();
+    }
     let content = html! {
-        (layout::card_with(&title, filter, table(visit.may(AclOperation::Describe)).paged(request, rows)))
+        (layout::card_with(&title, filter, table.paged(request, rows)))
+        @for note in usage.notes() { p.caption { "Idle, but " (note) } }
         p.caption {
             "Records are counted by offsets, which include transaction markers and compacted records. "
             "Sizes are those of one replica, without remote storage."
         }
     };
     // Show the button to all users, because no API tells whether the ACLs would let this user create some topic.
-    let actions = html! { a.button.primary href="/create-topic" { "Create a topic" } };
+    let actions = html! {
+        @if unused.is_some() { (layout::button("All topics", "/topics")) }
+        @else { (layout::button("Unused for 30 days", "/topics?unused=30d")) }
+        a.button.primary href="/create-topic" { "Create a topic" }
+    };
     Ok(View { actions, ..View::new("Topics", "Topics", content) })
+}
+
+fn last_use(usage: &TopicUsage, last: Option<queries::Moment>) -> Markup {
+    html! { span.quiet[last.is_none()] title={ "Watched for: " (usage.format_watched()) } { (usage.format(last)) } }
 }
 
 /// Sums up partitions, which are sorted by topic. Kafka's own topics come last.

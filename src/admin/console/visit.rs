@@ -181,7 +181,7 @@ async fn connect(console: &Console, login: &Login, timeout: Duration) -> Result<
     let channel = channels.into_iter().nth(login.mechanism).ok_or_else(|| ToolError::Login("log in".to_owned()))?;
     let addresses = Address::parse_list(&console.listener.address).map_err(|it| ToolError::Usage(it.to_string()))?;
     let mut dialer = Dialer::new(channel);
-    dialer.client_id = "ottla-console".to_owned();
+    dialer.client_id = queries::CONSOLE_CLIENT_ID.to_owned();
     // Add these options to the commands that are suggested in advice and in error messages.
     dialer.origin = client_properties::options(&dialer);
     Ok(Cluster::start(addresses, dialer, timeout).await?)

@@ -48,6 +48,7 @@ const COMMANDS: &[(&str, Generate)] = &[
     ("broker drain", schema::<partition::outcome::Moves>),
     ("broker list", schema::<broker::BrokerList>),
     ("check-config", schema::<check_config::ConfigCheck>),
+    ("client list", schema::<crate::clients::ClientList>),
     ("cluster balance", schema::<partition::balance::Balanced>),
     ("cluster features downgrade", schema::<Changes>),
     ("cluster features list", schema::<cluster::features::FeatureList>),
@@ -112,7 +113,7 @@ const COMMANDS: &[(&str, Generate)] = &[
     ("topic create", schema::<Changes>),
     ("topic delete", schema::<Changes>),
     ("topic describe", schema::<topic::describe::DescribedTopics>),
-    ("topic list", schema::<topic::TopicList>),
+    ("topic list", schema::<topic::list::TopicList>),
     ("topic trim", schema::<Changes>),
     ("txn abort", schema::<Changes>),
     ("txn blocking", schema::<txn::blocking::BlockingTransactions>),
@@ -130,6 +131,7 @@ const COMMANDS: &[(&str, Generate)] = &[
 const PARTIAL: &[&str] = &[
     "BlockingTransactions",
     "BrokerList",
+    "ClientList",
     "ClusterTraffic",
     "ConfigList",
     "DescribedGroups",
@@ -139,6 +141,7 @@ const PARTIAL: &[&str] = &[
     "Health",
     "PartitionList",
     "ProducerList",
+    "TopicList",
     "TransactionList",
 ];
 

@@ -15,6 +15,7 @@ mod audit;
 mod broker;
 mod changes;
 mod check_config;
+mod clients;
 mod cluster;
 mod commands;
 mod completion;
@@ -102,6 +103,8 @@ pub enum Tool {
     Partition(WithOptions<partition::Command>),
     /// Lists brokers, checks whether they can stop, and drains them of replicas.
     Broker(WithOptions<broker::Command>),
+    /// Lists the connected clients, and the bytes of each principal.
+    Client(WithOptions<clients::Command>),
     /// Lists, adds and removes SCRAM users.
     User(WithOptions<user::Command>),
     /// Lists, adds, removes and explains ACLs.
@@ -147,6 +150,7 @@ impl Tool {
             Self::Config(config) => config.run(),
             Self::Partition(partition) => partition.run(),
             Self::Broker(broker) => broker.run(),
+            Self::Client(client) => client.run(),
             Self::User(user) => user.run(),
             Self::Acl(acl) => acl.run(),
             Self::Quota(quota) => quota.run(),

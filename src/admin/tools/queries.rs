@@ -3,8 +3,9 @@
 //! call [`Cluster::accept_partial_results`] first. [`Cluster::missing`] then lists what could not be read.
 
 pub use crate::acl::{ListedAcl, acls};
-pub use crate::audit::{Audit, AuditedChange, read as audit};
+pub use crate::audit::{Audit, AuditedChange, parse_past_time, read as audit};
 pub use crate::broker::{ListedBroker, brokers};
+pub use crate::clients::{ClientIdentity, ClientList, ConnectedClient, PrincipalTraffic, read as clients};
 pub use crate::cluster::health::controllers::problems as quorum_problems;
 pub use crate::cluster::health::{BusyClient, GroupWarning, busiest_clients, group_warnings, refusals};
 pub use crate::cluster::health::{Health, Problem, Severity, check as health};
@@ -40,10 +41,11 @@ pub use crate::schema::client::RegistryClient;
 pub use crate::schema::diff::{LineChange, SchemaDiff};
 pub use crate::schema::list::{ListedSubject, describable_subjects};
 pub use crate::schema::version::{SchemaReference, SchemaVersion};
-pub use crate::time::format_datetime;
+pub use crate::time::{format_datetime, parse_duration};
 pub use crate::topic::describe::{DescribedPartition, DescribedTopic, topic};
 pub use crate::topic::producers::{TopicProducer, producers as topic_producers};
 pub use crate::topic::retention::{TopicRetention, retentions};
+pub use crate::topic::usage::{KeptTopic, Moment, TopicUsage, Usage, of_all as topic_usage};
 pub use crate::topic::{ListedTopic, is_internal, topics};
 pub use crate::traffic::{BusyConsumer, BusyProducer, PartitionTraffic, Rates, Traffic, TrafficScope};
 pub use crate::traffic::{hot_brokers, read as traffic};
@@ -54,4 +56,4 @@ pub use crate::units::{config_value, parse_size};
 pub use client::cluster::{Address, Cluster, CoordinatorType, Dialer, Missing, MissingList};
 pub use client::consumer::Position;
 pub use client::producer::{NewRecord, produce};
-pub use wire::own_fields::RecentRefusal;
+pub use wire::own_fields::{CONSOLE_CLIENT_ID, RecentRefusal};

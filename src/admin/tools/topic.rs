@@ -2,15 +2,18 @@
 
 mod alter;
 pub mod describe;
+pub mod list;
 pub mod producers;
 pub mod retention;
 pub mod sizes;
 mod trim;
+pub mod usage;
 
 use client::cluster::Cluster;
 use client::protocol::{string, topic_name};
 use host::task::compiled_once;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, MetadataRequest};
 use model::ErrorCode;
 use serde::Serialize;
@@ -20,14 +23,14 @@ use crate::changes::Changes;
 use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
 use crate::patterns::TopicArguments;
-use crate::report::{Report, Table};
+use crate::report::Report;
 pub use alter::{Outcomes, delete_all, grow_all};
 
 /// The commands of `ottla topic`.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Lists topics with their partition counts and replication factors.
-    List(ListArgs),
+    /// Lists topics with their partition counts, sizes and last use, or only the unused topics.
+    List(list::ListArgs),
     /// Shows the partitions of topics, and the configurations that are not Kafka's defaults.
     Describe(describe::DescribeArgs),
     /// Creates topics.
@@ -38,17 +41,6 @@ pub enum Command {
     Delete(alter::DeleteArgs),
     /// Deletes the oldest records of partitions.
     Trim(trim::TrimArgs),
-}
-
-/// The options of `ottla topic list`.
-#[derive(Debug, clap::Args)]
-pub struct ListArgs {
-    /// Only topics that match one of these patterns, such as 'orders-*'.
-    #[arg(value_name = "PATTERN", value_parser = crate::patterns::compile)]
-    patterns: Vec<regex::Regex>,
-    /// Includes Kafka's internal topics.
-    #[arg(long)]
-    internal: bool,
 }
 
 /// The options of `ottla topic create`.
@@ -87,7 +79,7 @@ impl ClusterCommand for Command {
 
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {
         match self {
-            Self::List(args) => list(cluster, &args).await,
+            Self::List(args) => list::list(cluster, &args).await,
             Self::Describe(args) => describe::describe(cluster, &args).await,
             Self::Create(args) => create(cluster, &args).await,
             Self::Alter(args) => alter::alter(cluster, &args).await,
@@ -95,13 +87,6 @@ impl ClusterCommand for Command {
             Self::Trim(args) => trim::trim(cluster, &args).await,
         }
     }
-}
-
-/// The output of `ottla topic list`.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct TopicList {
-    topics: Vec<ListedTopic>,
 }
 
 /// A topic.
@@ -118,6 +103,17 @@ pub struct ListedTopic {
     pub is_internal: bool,
 }
 
+impl ListedTopic {
+    fn of(topic: &MetadataResponseTopic) -> Self {
+        Self {
+            name: client::leaders::name(topic).to_string(),
+            partitions: topic.partitions.len(),
+            replication_factor: topic.partitions.first().map_or(0, |partition| partition.replica_nodes.len()),
+            is_internal: topic.is_internal,
+        }
+    }
+}
+
 /// Returns true for a topic that brokers write for themselves. Metadata does not mark `__remote_log_metadata` as one.
 pub fn is_internal(name: &str) -> bool {
     model::InternalTopic::named(name).is_some()
@@ -129,27 +125,14 @@ pub fn is_internal(name: &str) -> bool {
 /// The broker does not respond.
 #[compiled_once]
 pub async fn topics(cluster: &mut Cluster) -> Result<Vec<ListedTopic>, ToolError> {
-    let metadata = cluster.call(&MetadataRequest::default().with_topics(None)).await?;
-    let listed = metadata.topics.into_iter().map(|topic| ListedTopic {
-        name: topic.name.map(|name| name.to_string()).unwrap_or_default(),
-        partitions: topic.partitions.len(),
-        replication_factor: topic.partitions.first().map_or(0, |partition| partition.replica_nodes.len()),
-        is_internal: topic.is_internal,
-    });
-    let mut topics: Vec<ListedTopic> = listed.collect();
-    topics.order_by(|a, b| a.name.cmp(&b.name));
-    Ok(topics)
+    Ok(metadata(cluster).await?.iter().map(ListedTopic::of).collect())
 }
 
-async fn list(cluster: &mut Cluster, args: &ListArgs) -> Result<Report, ToolError> {
-    let mut topics = topics(cluster).await?;
-    topics.retain(|topic| args.internal || !(topic.is_internal || is_internal(&topic.name)));
-    topics.retain(|topic| args.patterns.is_empty() || args.patterns.iter().any(|it| it.is_match(&topic.name)));
-    let mut table = Table::new(["TOPIC", "PARTITIONS", "REPLICAS"]);
-    for topic in &topics {
-        table.row([topic.name.clone(), topic.partitions.to_string(), topic.replication_factor.to_string()]);
-    }
-    Ok(Report::new(table.to_string(), &TopicList { topics }))
+/// Returns the metadata of all topics that the client may see, sorted by name.
+async fn metadata(cluster: &mut Cluster) -> Result<Vec<MetadataResponseTopic>, ToolError> {
+    let mut topics = cluster.metadata(&MetadataRequest::default().with_topics(None)).await?.topics;
+    topics.order_by(|a, b| a.name.cmp(&b.name));
+    Ok(topics)
 }
 
 async fn create(cluster: &mut Cluster, args: &CreateArgs) -> Result<Report, ToolError> {

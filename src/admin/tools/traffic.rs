@@ -19,7 +19,8 @@ pub const HOT: i64 = 125;
 pub const QUIET: i64 = 16 << 10;
 /// The number of producers that are listed, and of consumers.
 const MAX_CLIENTS: usize = 10;
-const NOT_MEASURED: &str = "it runs Apache Kafka or an earlier release of Ottla";
+/// Why a broker has ignored one of Ottla's own queries.
+pub const NOT_MEASURED: &str = "it runs Apache Kafka or an earlier release of Ottla";
 
 /// The partitions and clients to report.
 #[derive(Clone, Copy, Debug)]

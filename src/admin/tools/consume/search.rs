@@ -184,7 +184,7 @@ pub async fn search<T>(
         };
         let mut next: Offsets = reached.iter().zip(limits.values()).map(step).collect_map();
         let (from, to) = if search.is_forward { (&reached, &next) } else { (&next, &reached) };
-        let mut fetcher = Fetcher::new(cluster, from.clone(), Some(to.clone()), false);
+        let mut fetcher = Fetcher::new(cluster, from.clone(), Some(to.clone()), false).scanning();
         let (tally_before, mut cut_short) = (sieve.tally.clone(), BTreeSet::new());
         let mut visit = |record: ConsumedRecord<'_>| {
             // Check the deadline here too: decoding one response may take longer than the whole search is allowed.

@@ -62,6 +62,7 @@ async fn fetch_formats(
     let names = starts.keys().map(|it| (ids[&it.topic], it.topic.clone())).collect_map();
     let request = |topics: BTreeMap<TopicName, Vec<i32>>| {
         let mut request = FetchRequest::default().with_min_bytes(1).with_max_wait_ms(500);
+        request.unknown_tagged_fields = wire::own_fields::request::<wire::own_fields::Scan>();
         for (name, indexes) in topics {
             let mut topic = FetchTopic::default().with_topic(topic_name(&name)).with_topic_id(ids[&name].0);
             for index in indexes {

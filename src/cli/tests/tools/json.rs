@@ -26,6 +26,8 @@ broker drain 1 --dry-run
 topic create orders payments --partitions 2
 topic create orders other --dry-run
 topic list --internal
+topic list --unused 1h
+client list --internal
 produce orders --file {dir}/records --key-separator : --partition 0
 consume orders --from-beginning --until latest
 consume orders --from-beginning --group readers --max-messages 1
