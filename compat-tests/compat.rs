@@ -34,6 +34,7 @@ mod open_files;
 mod outcomes;
 mod page;
 mod parts;
+mod questions;
 mod queues;
 mod quotas;
 mod releases;

@@ -57,6 +57,7 @@ const COMMANDS: &[(&str, &str, [Expected; 2])] = &[
     ("audit", "complete", [Complete; 2]),
     ("broker can-stop GOOD", "would be offline", [Failure; 2]),
     ("broker list", "rack-BAD", [Details, Complete]),
+    ("client list", "User:ANONYMOUS", [Entries, Complete]),
     ("cluster features list", "metadata.version", [Complete; 2]),
     ("cluster health --max-disk-usage 100", "broker BAD", [Entries, Failure]),
     ("cluster id", "", [Complete; 2]),
@@ -87,7 +88,8 @@ const COMMANDS: &[(&str, &str, [Expected; 2])] = &[
     // Tokens need a login, which is refused whatever the state of the cluster.
     ("token list", "DELEGATION_TOKEN", [Failure; 2]),
     ("topic describe spread --producers", "retention.ms", [Details; 2]),
-    ("topic list", "spread", [Complete; 2]),
+    ("topic list", "spread", [Details; 2]),
+    ("topic list --unused 1s", "", [Entries; 2]),
     ("txn blocking", "", [Entries; 2]),
     ("txn describe LOST LIVE", "LIVE", [Entries; 2]),
     ("txn hanging", "", [Entries; 2]),

@@ -171,5 +171,5 @@ controllers.remove-a-controller.1
 check
 on 33 operations.shrink-to-two-brokers.3
 healthy
-test "$(ottla topic list --internal | grep -cE '^(orders|__consumer_offsets|__transaction_state) +[0-9]+ +2$')" = 3
+test "$(ottla topic list --internal | grep -cE '^(orders|__consumer_offsets|__transaction_state) +[0-9]+ +2 ')" = 3
 ottla config get --topic __transaction_state min.insync.replicas | grep -E 'min.insync.replicas\W+1'

@@ -232,6 +232,20 @@ impl Cluster {
         }
     }
 
+    /// Compiles `compat/outcomes/NAME.c` into `dir`, and preloads it into all nodes from their next start on.
+    ///
+    /// # Errors
+    /// The C compiler fails.
+    pub fn preload(&mut self, dir: &Path, name: &str) -> Result<()> {
+        let source = super::paths::checkout()?.join(format!("compat-tests/compat/outcomes/{name}.c"));
+        let library = dir.join(format!("{name}.so"));
+        let mut compiler = std::process::Command::new("cc");
+        compiler.args(["-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", "-o"]).arg(&library).arg(source);
+        checks::shell::output(compiler)?;
+        self.set_variable("LD_PRELOAD", &library);
+        Ok(())
+    }
+
     /// Makes a node run this kind of broker from its next start on.
     pub fn set_kind(&mut self, id: i32, kind: Kind) {
         self.servers.iter_mut().filter(|server| server.id == id).for_each(|server| server.kind = kind);

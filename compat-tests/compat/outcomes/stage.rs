@@ -1,7 +1,6 @@
 //! The brokers and the topic of a row, and the meters on them.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use checks::Skipped;
@@ -16,7 +15,7 @@ use super::row::{Accident, Controllers, Load, Row, Settings};
 use crate::crash::node_failures::state;
 use crate::crash::power::disk::{Disk, FileSystem};
 use crate::kit::proxy::Proxy;
-use crate::kit::{Cluster, Kind, Layout, paths, port, segments, topology};
+use crate::kit::{Cluster, Kind, Layout, port, segments, topology};
 use crate::raw::{Connection, admin};
 use crate::wait::eventually;
 
@@ -130,13 +129,7 @@ impl<'a> Stage<'a> {
 
     /// Compiles a C file of this folder, which the nodes then load at each start.
     pub fn preload(&mut self, name: &str) -> Result<()> {
-        let source = paths::checkout()?.join(format!("compat-tests/compat/outcomes/{name}.c"));
-        let library = self.dir.join(format!("{name}.so"));
-        let mut compiler = Command::new("cc");
-        compiler.args(["-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", "-o"]).arg(&library).arg(source);
-        checks::shell::output(compiler)?;
-        self.nodes.set_variable("LD_PRELOAD", &library);
-        Ok(())
+        self.nodes.preload(&self.dir, name)
     }
 
     /// The controllers must be separate.
