@@ -16,6 +16,7 @@ use wire::own_fields::{self, RemoteLog};
 
 use crate::configs::{self, Resource};
 use crate::error::{self, ToolError};
+use crate::hidden::{self, HiddenTopics};
 use crate::options::ClusterCommand;
 use crate::partition::hosts::{CORDONED, Hosts};
 use crate::partition::{self, ExecuteArgs, state};
@@ -83,13 +84,16 @@ pub struct ListedBroker {
 
 impl ListedBroker {
     /// Summarizes a broker. `partitions` lists all partitions in the cluster. `dirs` is the broker's DescribeLogDirs
-    /// response, if there is one.
+    /// response, if there is one. It also counts the replicas of the `hidden` topics, which `partitions` lacks.
     pub(crate) fn new(
         broker: &DescribeClusterBroker,
         partitions: &[state::PartitionState],
         dirs: Option<&Result<DescribeLogDirsResponse, ClientError>>,
+        hidden: &HiddenTopics,
     ) -> Self {
         let id = broker.broker_id.0;
+        let listing = dirs.and_then(|dirs| dirs.as_ref().ok());
+        let visible_replicas = partitions.iter().filter(|partition| partition.replicas.contains(&id)).count();
         Self {
             id,
             address: if broker.host.is_empty() { String::new() } else { format!("{}:{}", &*broker.host, broker.port) },
@@ -97,8 +101,8 @@ impl ListedBroker {
             is_fenced: broker.is_fenced,
             is_unreachable: matches!(dirs, Some(Err(error)) if error.is_transient()),
             leaders: partitions.iter().filter(|partition| partition.leader == Some(id)).count(),
-            replicas: partitions.iter().filter(|partition| partition.replicas.contains(&id)).count(),
-            log_bytes: dirs.and_then(|dirs| dirs.as_ref().ok()).map(log_bytes),
+            replicas: visible_replicas + listing.map_or(0, |listing| hidden.replicas(listing)),
+            log_bytes: listing.map(log_bytes),
         }
     }
 }
@@ -115,8 +119,12 @@ pub async fn brokers(cluster: &mut Cluster) -> Result<Vec<ListedBroker>, ToolErr
     for (id, error) in dirs.iter().filter_map(|(id, dirs)| Some((id, dirs.as_ref().err()?))) {
         cluster.missing().add_detail(format!("the log size of broker {id}"), error);
     }
+    let hidden = HiddenTopics::in_log_dirs(cluster, &Vec::from_iter(dirs.values().flatten()), &partitions).await?;
+    if !hidden.is_empty() {
+        cluster.missing().add_detail("some of the leaders", &format!("the brokers have {hidden}"));
+    }
     let dirs_of = |broker: &DescribeClusterBroker| dirs.get(&broker.broker_id.0);
-    Ok(registered.iter().map(|broker| ListedBroker::new(broker, &partitions, dirs_of(broker))).collect())
+    Ok(registered.iter().map(|broker| ListedBroker::new(broker, &partitions, dirs_of(broker), &hidden)).collect())
 }
 
 /// Returns the registered brokers, sorted by their ids. Before Kafka 4.0, a cluster lists only the running ones, so a
@@ -189,10 +197,11 @@ async fn drain(cluster: &mut Cluster, drained: &[i32], cordon: bool, args: &Exec
     let hosts = Hosts::read(cluster, &partitions).await?;
     let known = hosts.racks.keys().copied();
     let known: BTreeSet<i32> =
-        known.chain(partitions.into_iter().flat_map(|partition| partition.replicas)).collect_set();
+        known.chain(partitions.iter().flat_map(|partition| &partition.replicas).copied()).collect_set();
     if let Some(id) = drained.difference(&known).next() {
         return Err(ToolError::Usage(format!("there is no broker {id}")));
     }
+    hidden::ensure_none_on(cluster, &drained, &partitions).await?;
     if cordon {
         // Plan once before cordoning, so that a drain that cannot be planned leaves nothing cordoned.
         plan_drain(cluster, &hosts, &drained).await?;

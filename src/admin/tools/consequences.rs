@@ -10,6 +10,8 @@ mod removal;
 mod retention;
 mod unread;
 
+pub use retention::all_topics;
+
 use std::collections::BTreeMap;
 
 use client::cluster::Cluster;

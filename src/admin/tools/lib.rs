@@ -26,6 +26,7 @@ mod consume;
 mod error;
 mod escapes;
 mod group;
+mod hidden;
 mod input;
 mod interruption;
 mod inventory;

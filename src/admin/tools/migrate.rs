@@ -15,7 +15,6 @@ use kafka_protocol::messages::describe_configs_response::DescribeConfigsResource
 use serde::Serialize;
 use sorting::{Collect as _, Order as _};
 
-use crate::broker;
 use crate::check_config::{self, StartupCheck};
 use crate::cluster::{features, quorum};
 use crate::configs::{self, Resource};
@@ -23,6 +22,7 @@ use crate::error::ToolError;
 use crate::options::ClusterCommand;
 use crate::partition::state::{self, PartitionState};
 use crate::report::{Report, counted, lines};
+use crate::{broker, hidden};
 use finding::{Finding, Severity};
 
 /// The commands of `ottla migrate`.
@@ -74,6 +74,9 @@ impl ClusterCommand for Migrate {
         let (brokers, of_brokers) = of_brokers(cluster, &partitions, startup_check).await?;
         let (topics, of_topics) = of_topics(cluster, &partitions).await?;
         findings.extend(of_brokers.into_iter().chain(of_topics));
+        if let Err(error) = hidden::ensure_none_on(cluster, &brokers.iter().copied().collect_set(), &partitions).await {
+            findings.push(Finding::obstacle("topics", format!("not all of them can be checked: {error}")));
+        }
         findings.extend(formats::of_partitions(cluster, &partitions).await?);
         findings.extend(of_mirrors(cluster).await);
         findings.extend(of_topic_rules(cluster).await);

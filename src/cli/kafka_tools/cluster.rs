@@ -98,23 +98,27 @@ impl MetadataQuorum {
             (cluster, id)
         };
         let quorum = queries::quorum(&mut cluster).await?;
+        // Kafka's tool also subtracts the -1 that stands for an unknown offset.
+        let leader_end = quorum.nodes.iter().find(|node| node.role == Role::Leader).map_or(-1, |it| it.log_end_offset);
         let mut out = String::new();
         if self.replication {
             line(&mut out, format_args!("NodeId\tDirectoryId\tLogEndOffset\tLag\tStatus"));
-            for QuorumNode { id, directory_id, log_end_offset, lag, role, .. } in &quorum.nodes {
+            for QuorumNode { id, directory_id, log_end_offset, role, .. } in &quorum.nodes {
+                let lag = leader_end - log_end_offset;
                 let directory = directory_id.as_deref().unwrap_or("AAAAAAAAAAAAAAAAAAAAAA");
                 line(&mut out, format_args!("{id}\t{directory}\t{log_end_offset}\t{lag}\t{role:?}"));
             }
             return Ok(out);
         }
         let (observers, voters): (Vec<_>, Vec<_>) = quorum.nodes.iter().partition(|node| node.role == Role::Observer);
-        let slowest = voters.iter().max_by_key(|node| node.lag).context("the quorum has no voters")?;
+        let slowest =
+            voters.iter().max_by_key(|node| leader_end - node.log_end_offset).context("the quorum has no voters")?;
         for (title, value) in [
             ("ClusterId:", id),
             ("LeaderId:", quorum.leader.to_string()),
             ("LeaderEpoch:", quorum.leader_epoch.to_string()),
             ("HighWatermark:", quorum.high_watermark.to_string()),
-            ("MaxFollowerLag:", slowest.lag.to_string()),
+            ("MaxFollowerLag:", (leader_end - slowest.log_end_offset).to_string()),
             ("MaxFollowerLagTimeMs:", slowest.lag_ms.unwrap_or(-1).to_string()),
             ("CurrentVoters:", ids(&voters)),
             ("CurrentObservers:", ids(&observers)),

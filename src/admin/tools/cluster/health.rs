@@ -26,6 +26,7 @@ use crate::cluster::quorum;
 use crate::configs::{self, Resource};
 use crate::connect::command_line;
 use crate::error::ToolError;
+use crate::hidden::HiddenTopics;
 use crate::partition::low_throttle::low_throttle;
 use crate::partition::state::{self, PartitionState};
 use crate::partition::throttle;
@@ -55,7 +56,7 @@ pub struct HealthArgs {
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Health {
-    /// True if there are no problems.
+    /// True if there are no problems, and no topic is hidden from the login.
     pub is_healthy: bool,
     /// The number of registered brokers.
     pub brokers: usize,
@@ -88,6 +89,7 @@ pub async fn health(cluster: &mut Cluster, args: &HealthArgs) -> Result<Report, 
     cluster.accept_partial_results();
     let mut health = examine(cluster, args).await?;
     let text: String = match health.problems.as_slice() {
+        [] if !health.is_healthy => "not known to be healthy: some topics could not be checked\n".to_owned(),
         [] => format!("healthy: {}, {}\n", counted(health.brokers, "broker"), counted(health.partitions, "partition")),
         problems => lines(problems.iter().filter(|problem| !problem.is_summed_up())),
     };
@@ -128,6 +130,10 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
         false => state::read_for_display(cluster, None).await?,
     };
     let registered = registered(cluster, &partitions).await?;
+    let hidden = HiddenTopics::in_log_dirs(cluster, &Vec::from_iter(dirs.values().flatten()), &partitions).await?;
+    if !hidden.is_empty() {
+        cluster.missing().add_entries("the health of some topics", &format!("the brokers have {hidden}"));
+    }
     let down: Vec<i32> = registered.iter().filter(|it| it.is_fenced).map(|it| it.broker_id.0).collect();
     let running: Vec<i32> = registered.iter().filter(|it| !it.is_fenced).map(|it| it.broker_id.0).collect();
     let (topic_problems, mut warnings) = examine_topics(cluster, &partitions, &running, &down, is_quorum_down).await?;
@@ -159,7 +165,7 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
                 problems.extend(error.is_transient().then(|| brokers::silent(id, error, &partitions)));
             }
         }
-        listed_brokers.push(ListedBroker::new(broker, &partitions, dirs));
+        listed_brokers.push(ListedBroker::new(broker, &partitions, dirs, &hidden));
     }
     if let Some((id, reported)) = active.filter(|(id, _)| !reachable.contains(id)) {
         troubles::add(&format!("controller {id}"), reported, &mut problems, &mut warnings);
@@ -184,10 +190,9 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
     // those with offline partitions come first.
     problems.order_by_key(|it| (it.severity, it.topic.is_some() && it.kind != Kind::NoLeader));
 
-    let (is_healthy, brokers) = (problems.is_empty(), registered.len());
     Ok(Health {
-        is_healthy,
-        brokers,
+        is_healthy: problems.is_empty() && hidden.is_empty(),
+        brokers: registered.len(),
         partitions: partitions.len(),
         problems,
         warnings,

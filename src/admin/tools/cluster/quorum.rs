@@ -3,7 +3,7 @@
 pub mod voters;
 
 use client::cluster::Cluster;
-use client::protocol::topic_name;
+use client::protocol::{joined, topic_name};
 use host::task::compiled_once;
 use kafka_protocol::messages::DescribeQuorumRequest;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
@@ -45,8 +45,8 @@ pub struct QuorumNode {
     pub role: Role,
     /// The log end offset; -1 if it is unknown.
     pub log_end_offset: i64,
-    /// The number of records by which the node is behind the leader.
-    pub lag: i64,
+    /// The number of records by which the node is behind the leader; null if its log end offset is unknown.
+    pub lag: Option<i64>,
     /// The time since the node was last caught up, in milliseconds; null if it has not caught up yet.
     pub lag_ms: Option<i64>,
     /// The id of the directory with its metadata log; null for a voter of a static quorum.
@@ -74,14 +74,7 @@ pub async fn describe(cluster: &mut Cluster) -> Result<Report, ToolError> {
         let role = format!("{:?}", node.role).to_lowercase();
         let lag_ms = node.lag_ms.map_or(String::new(), |lag| lag.to_string());
         let directory = node.directory_id.clone().unwrap_or_default();
-        table.row([
-            node.id.to_string(),
-            role,
-            node.log_end_offset.to_string(),
-            node.lag.to_string(),
-            lag_ms,
-            directory,
-        ]);
+        table.row([node.id.to_string(), role, node.log_end_offset.to_string(), joined(node.lag), lag_ms, directory]);
     }
     let (leader, epoch, high_watermark) = (quorum.leader, quorum.leader_epoch, quorum.high_watermark);
     let text = format!("leader {leader}, leader epoch {epoch}, high watermark {high_watermark}\n{table}");
@@ -101,7 +94,7 @@ pub async fn read(cluster: &mut Cluster) -> Result<Quorum, ToolError> {
         id: replica.replica_id.0,
         role: if replica.replica_id == partition.leader_id { Role::Leader } else { role },
         log_end_offset: replica.log_end_offset,
-        lag: leader_end - replica.log_end_offset,
+        lag: if replica.log_end_offset < 0 { None } else { Some(leader_end - replica.log_end_offset) },
         lag_ms: (replica.last_caught_up_timestamp >= 0).then_some(now - replica.last_caught_up_timestamp),
         directory_id: Some(DirectoryId::from(replica.replica_directory_id))
             .filter(|id| !id.is_zero())

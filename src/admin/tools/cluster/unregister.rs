@@ -9,7 +9,7 @@ use crate::connect::command_line;
 use crate::error::{self, ToolError};
 use crate::partition::state;
 use crate::report::{Report, counted, note};
-use crate::{broker, rights};
+use crate::{broker, hidden, rights};
 
 /// The options of `ottla cluster unregister`.
 #[derive(Debug, clap::Args)]
@@ -41,6 +41,9 @@ async fn try_unregister(cluster: &mut Cluster, args: &UnregisterArgs) -> Result<
         let drain = command_line(cluster, &format!("broker drain {id}"));
         let them = if replicas == 1 { "it" } else { "them" };
         note(format!("warning: broker {id} has {}; `{drain}` moves {them}", counted(replicas, "replica")));
+    }
+    if let Err(error) = hidden::ensure_none_on(cluster, &[id].into(), &partitions).await {
+        note(format!("warning: broker {id} may have replicas that are not counted here: {error}"));
     }
     if !args.dry_run {
         let response = cluster.call(&UnregisterBrokerRequest::default().with_broker_id(BrokerId(id))).await?;

@@ -123,7 +123,7 @@ pub async fn cuts(cluster: &mut Cluster, changes: &Changes<'_>) -> Result<Cuts, 
 
 /// Returns all topics, also those that the client may not describe. Returns none for Apache Kafka before 4.1, which
 /// cannot list them.
-async fn all_topics(cluster: &mut Cluster) -> Result<Vec<Resource>, ToolError> {
+pub async fn all_topics(cluster: &mut Cluster) -> Result<Vec<Resource>, ToolError> {
     if !cluster.supports(wire::ApiKey::ListConfigResources as i16, 1) {
         return Ok(Vec::new());
     }

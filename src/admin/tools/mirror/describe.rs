@@ -71,7 +71,8 @@ pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Repo
         if mirror.topics.iter().any(|topic| topic.state == State::Stopped) {
             mirror = orders::matching(cluster, &args.target, true).await?.0;
         }
-        return Ok(report(&mirror, args.partitions));
+        let remedies = DescribedMirror::new(&mirror).remedies(cluster);
+        return Ok(report(&mirror, args.partitions).with_warnings(remedies));
     }
     let mut wait = Wait::new(args.max_wait);
     let mut goals = Goals::default();

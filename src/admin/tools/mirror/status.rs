@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use client::cluster::Cluster;
 use client::protocol::joined;
 use host::task::compiled_once;
-use mirroring::{MirrorStatus, PartitionStatus, TopicStatus};
+use mirroring::{MirrorStatus, PartitionStatus, State, TopicStatus};
 use serde::Serialize;
 
 use super::remainders::{self, SourceRecords};
+use crate::connect::command_line;
 use crate::error::ToolError;
+use crate::escapes::shell_word;
 
 pub const NO_LEADER: &str = "no leader has answered";
 
@@ -75,7 +77,8 @@ pub struct MirroredPartition {
     pub end_offset: Option<i64>,
     /// The source's high watermark, as of its last response.
     pub source_end_offset: Option<i64>,
-    /// `source_end_offset` minus `end_offset`; null if unknown, or if the copying has ended.
+    /// `source_end_offset` minus `end_offset`; null if the copying has ended. Also null while the partition is paused or
+    /// has a problem, because the source may have grown since its last response.
     pub lag: Option<i64>,
     /// The time since this partition last had all of the source's records. If its leader has never caught up, this is
     /// at least the age of the last copied record.
@@ -98,6 +101,54 @@ pub async fn mirrors(cluster: &mut Cluster) -> Result<Vec<DescribedMirror>, Tool
 }
 
 impl DescribedMirror {
+    /// Returns true if a topic has stopped, so that the source may have records which were never copied.
+    pub fn has_stopped_topics(&self) -> bool {
+        self.topics.iter().any(|topic| topic.state == State::Stopped.name())
+    }
+
+    /// Describes the mirror again, with the records that exist only at the source. A failure becomes a warning.
+    #[compiled_once]
+    pub async fn ask_source(&mut self, cluster: &mut Cluster) {
+        match super::orders::statuses(cluster, Some(&self.name), true).await.as_deref() {
+            Ok([status]) => *self = Self::new(status),
+            _ => self.warnings.push("the source may have records that are not here, and has not answered".to_owned()),
+        }
+    }
+
+    /// Says how to get the copying going again, for each reason why it stands still.
+    pub fn remedies(&self, cluster: &Cluster) -> Vec<String> {
+        let command = |verb: &str, topics: &[&MirroredTopic]| {
+            let mut arguments = format!("mirror {verb} {}", shell_word(&self.name));
+            for topic in topics {
+                arguments += &format!(" --topic {}", shell_word(&topic.name));
+            }
+            command_line(cluster, &arguments)
+        };
+        let mut remedies = Vec::new();
+        let paused = State::Paused.name();
+        if self.state == paused || self.topics.iter().any(|topic| topic.state == paused) {
+            remedies
+                .push(format!("a paused topic's lag is unknown; `{}` continues the copying", command("resume", &[])));
+        }
+        let mut partitions = self.topics.iter().flat_map(|topic| &topic.partitions);
+        if partitions.any(|it| it.problem.is_some() && !it.has_failed) {
+            let source = &self.source;
+            remedies
+                .push(format!("the copying resumes when its problem is gone; check that the brokers reach {source}"));
+        }
+        let has_failed = |topic: &&MirroredTopic| topic.partitions.iter().any(|it| it.has_failed);
+        let failed = Vec::from_iter(self.topics.iter().filter(has_failed));
+        if !failed.is_empty() {
+            remedies.push(format!(
+                "for the failed topics, `{}` keeps the records here and ends the copying; `{}` deletes them and copies \
+                 what the source has",
+                command("failover", &failed),
+                command("refill", &failed)
+            ));
+        }
+        remedies
+    }
+
     pub(super) fn new(mirror: &MirrorStatus) -> Self {
         let topics = Vec::from_iter(mirror.topics.iter().map(MirroredTopic::new));
         let running = topics.iter().zip(&mirror.topics).filter(|(_, status)| !status.state.has_ended());
@@ -140,7 +191,7 @@ impl DescribedMirror {
 impl MirroredTopic {
     pub(super) fn new(topic: &TopicStatus) -> Self {
         let partition = |(index, status): (usize, &Option<PartitionStatus>)| {
-            MirroredPartition::new(index, status.as_ref(), topic.state.has_ended())
+            MirroredPartition::new(index, status.as_ref(), topic.state)
         };
         let partitions = Vec::from_iter(topic.partitions.iter().enumerate().map(partition));
         let lag = total(partitions.iter().map(|partition| partition.lag));
@@ -158,7 +209,7 @@ impl MirroredTopic {
 }
 
 impl MirroredPartition {
-    fn new(partition: usize, status: Option<&PartitionStatus>, has_ended: bool) -> Self {
+    fn new(partition: usize, status: Option<&PartitionStatus>, state: State) -> Self {
         let Some(status) = status else {
             return Self { partition, problem: Some(NO_LEADER.to_owned()), ..Self::default() };
         };
@@ -169,12 +220,13 @@ impl MirroredPartition {
             skipped: Some(status.progress.skipped),
             ..Self::default()
         };
-        if has_ended {
+        if state.has_ended() {
             return local;
         }
+        let follows_source = state != State::Paused && status.progress.problem.is_none();
         Self {
             source_end_offset: status.progress.source_end,
-            lag: status.lag(),
+            lag: if follows_source { status.lag() } else { None },
             lag_ms: Some(status.lag_ms),
             problem: status.progress.problem.clone(),
             has_failed: status.progress.has_failed,

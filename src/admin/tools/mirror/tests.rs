@@ -55,11 +55,15 @@ fn a_description_has_lag_progress_and_escaped_problems() {
         options: '--exclude-topics=__.*' --refresh=5000ms
         group offsets: copied 3.0s ago
 
-        TOPIC   STATE      PARTITIONS  LAG  BEHIND  COPIED
-        orders  mirroring  2           60   1.2s    [##########---------------] 40 %
+        TOPIC   STATE      PARTITIONS  LAG  BEHIND
+        orders  mirroring  2           -    1.2s
         problem: orders:1 has failed: it\ndiverges
     "]]
     .assert_eq(describe::report(&status, false).text());
+    let copying = |state| mirror(state, vec![Some(partition(40, Some(80))), Some(partition(0, Some(20)))]);
+    let row = "orders  mirroring  2           60   1.2s    [##########---------------] 40 %";
+    assert!(describe::report(&copying(State::Mirroring), false).text().contains(row));
+    assert!(describe::report(&copying(State::Paused), false).json()["lag"].is_null());
     assert!(describe::Goals::default().unreached(&status, 0).is_err());
     let unknown = mirror(State::Mirroring, vec![Some(partition(1, Some(1))), None]);
     assert!(describe::report(&unknown, true).json()["lag"].is_null());

@@ -28,6 +28,7 @@ use super::plan::{Brokers, Move};
 use super::state::{self, PartitionState};
 use crate::connect::command_line;
 use crate::error::ToolError;
+use crate::hidden::HiddenTopics;
 use crate::report::{DRY_RUN, Report, Table, counted, lines, note};
 use crate::traffic::{self, TrafficScope, format_rate};
 use planner::{Partition, Tolerance};
@@ -206,6 +207,10 @@ async fn read_plan(cluster: &mut Cluster, args: &BalanceArgs) -> Result<BalanceP
     let request = DescribeLogDirsRequest::default().with_topics(None);
     for (id, dirs) in cluster.call_each(racks.keys().copied().collect(), &request, |it| it.error_code).await {
         let dirs = dirs?;
+        let hidden = HiddenTopics::in_log_dirs(cluster, &[&dirs], &states).await?;
+        if !hidden.is_empty() {
+            return Err(hidden.refusal(&format!("broker {id} has")));
+        }
         for topic in dirs.results.iter().flat_map(|dir| &dir.topics) {
             for replica in &topic.partitions {
                 let size = sizes.entry((topic.name.to_string(), replica.partition_index)).or_default();

@@ -33,7 +33,7 @@ pub struct BlockingArgs {
 pub struct BlockingTransactions {
     /// The open transactions, sorted by how many offsets they block, in descending order.
     pub transactions: Vec<BlockingTransaction>,
-    /// The partitions that could not be checked, for example because their leader is down.
+    /// The partitions that could not be checked, because their leader is down, or the login may not read them.
     pub unchecked: Vec<String>,
 }
 
@@ -104,7 +104,7 @@ pub async fn blocking(cluster: &mut Cluster, arguments: &[TopicPartitions]) -> R
     let high_watermarks = leaders::list_offsets(cluster, &latest_queries, false).await?;
     let failures = leaders::failures(&last_stable_offsets).into_iter().chain(leaders::failures(&high_watermarks));
     let failures: BTreeMap<&TopicPartition, &ClientError> = failures.collect_map();
-    let unchecked = failures.keys().map(ToString::to_string).collect();
+    let mut unchecked: Vec<String> = failures.keys().map(ToString::to_string).collect();
     cluster.missing().add_partitions("the transactions", false, failures);
     // Keep the partitions whose last stable offset is below the high watermark.
     let behind = last_stable_offsets.into_iter().filter_map(|(partition, offset)| {
@@ -112,7 +112,10 @@ pub async fn blocking(cluster: &mut Cluster, arguments: &[TopicPartitions]) -> R
         (offset.ok()? < high_watermark).then_some((partition, high_watermark))
     });
     let behind: BTreeMap<TopicPartition, i64> = behind.collect_map();
-    let mut open = producers::visible_producers(cluster, behind.keys().cloned()).await?;
+    let (mut open, refused) = producers::readable_producers(cluster, behind.keys().cloned()).await?;
+    unchecked.extend(refused.iter().map(ToString::to_string));
+    let reason = "a transaction is open there, and naming it needs Read on the topic";
+    cluster.missing().add_partitions("the transactions", false, refused.iter().map(|partition| (partition, &reason)));
     open.retain(|producer| producer.start_offset.is_some());
     let (mut ids, are_ids_complete) = producers::transactional_ids(cluster, &open).await?;
     let copies = if open.is_empty() { BTreeMap::new() } else { copies::running(cluster).await? };

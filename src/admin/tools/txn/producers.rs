@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use client::ClientError;
 use client::cluster::Cluster;
-use client::leaders;
+use client::leaders::{self, Results};
 use client::protocol::topic_name;
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
+use kafka_protocol::messages::describe_producers_response::ProducerState;
 use kafka_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse, ListTransactionsRequest};
 use model::{ErrorCode, TopicName, TopicPartition};
 use serde::Serialize;
@@ -88,25 +88,35 @@ pub async fn producers(
     cluster: &mut Cluster,
     partitions: impl IntoIterator<Item = TopicPartition>,
 ) -> Result<Vec<Producer>, ToolError> {
-    read(cluster, partitions, true).await
+    let results = describe(cluster, partitions).await?;
+    flatten(cluster, results)
 }
 
-/// Returns the active producers of those partitions that the client may read.
+/// Returns the active producers of those partitions that the client may read, and the partitions that it may not read.
 ///
 /// # Errors
 /// A partition has no leader.
-pub async fn visible_producers(
+pub async fn readable_producers(
     cluster: &mut Cluster,
     partitions: impl IntoIterator<Item = TopicPartition>,
-) -> Result<Vec<Producer>, ToolError> {
-    read(cluster, partitions, false).await
+) -> Result<(Vec<Producer>, Vec<TopicPartition>), ToolError> {
+    let mut results = describe(cluster, partitions).await?;
+    let mut refused = Vec::new();
+    for (partition, error) in leaders::failures(&results) {
+        if error.is(ErrorCode::TopicAuthorizationFailed) {
+            refused.push(partition.clone());
+        }
+    }
+    for partition in &refused {
+        results.remove(partition);
+    }
+    Ok((flatten(cluster, results)?, refused))
 }
 
-async fn read(
+async fn describe(
     cluster: &mut Cluster,
     partitions: impl IntoIterator<Item = TopicPartition>,
-    fails_if_unauthorized: bool,
-) -> Result<Vec<Producer>, ToolError> {
+) -> Result<Results<Vec<ProducerState>>, ToolError> {
     let request = |topics: BTreeMap<TopicName, Vec<i32>>| {
         let topics = topics.into_iter().map(|(topic, partitions)| {
             TopicRequest::default().with_name(topic_name(&topic)).with_partition_indexes(partitions)
@@ -123,14 +133,13 @@ async fn read(
         });
         results.collect()
     };
-    let mut producers = Vec::new();
-    let mut results = leaders::call_leaders(cluster, partitions, request, results).await?;
+    Ok(leaders::call_leaders(cluster, partitions, request, results).await?)
+}
+
+fn flatten(cluster: &Cluster, mut results: Results<Vec<ProducerState>>) -> Result<Vec<Producer>, ToolError> {
     // A topic may have been deleted after it was listed.
-    let is_skipped = |error: &ClientError| {
-        error.is(ErrorCode::UnknownTopicOrPartition)
-            || (!fails_if_unauthorized && error.is(ErrorCode::TopicAuthorizationFailed))
-    };
-    results.retain(|_, active| !active.as_ref().is_err_and(is_skipped));
+    results.retain(|_, active| !active.as_ref().is_err_and(|error| error.is(ErrorCode::UnknownTopicOrPartition)));
+    let mut producers = Vec::new();
     for (partition, active) in leaders::tolerate(cluster, "the producers", results)? {
         producers.extend(active.into_iter().map(|producer| Producer {
             topic: partition.topic.to_string(),

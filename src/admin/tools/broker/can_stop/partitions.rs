@@ -3,21 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::cluster::Cluster;
-use client::protocol::{joined, topic_name};
+use client::protocol::joined;
+use kafka_protocol::messages::DescribeLogDirsResponse;
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
-use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::{DescribeLogDirsResponse, MetadataRequest};
 use model::space::{Writer, replicas_needed};
 use model::{ErrorCode, InternalTopic};
 use regex::Regex;
-use sorting::Collect as _;
 use wire::own_fields::{self, DirectoryShortages, NodeTroubles};
 
 use super::Obstacle;
 use crate::configs::{self, Resource};
 use crate::error::ToolError;
+use crate::hidden::HiddenTopics;
 use crate::partition::state::PartitionState;
-use crate::report::{counted, first_few};
+use crate::report::first_few;
 
 const MIN_ISR: &str = "min.insync.replicas";
 
@@ -117,7 +116,10 @@ pub async fn obstacles(
         brokers.note_full_disks(id, &dirs);
         brokers.note_offline_dirs(id, &dirs);
         if stopping.contains(&id) {
-            obstacles.extend(hidden_topics(cluster, id, &dirs, states).await?);
+            let hidden = HiddenTopics::in_log_dirs(cluster, &[&dirs], states).await?;
+            if !hidden.is_empty() {
+                obstacles.push(Obstacle::new(format!("broker {id}"), format!("cannot be checked: it has {hidden}")));
+            }
         }
     }
     obstacles.extend(super::troubles::obstacles(&troubles, stopping));
@@ -192,32 +194,6 @@ async fn obstacle(cluster: &mut Cluster, all: &[PartitionState], harm: Harm, har
         message += &format!("; these groups could not commit: {}", first_few(&groups));
     }
     Obstacle { subject: format!("topic {topic}"), partitions: harmed, groups, message }
-}
-
-/// Returns an obstacle if a broker has topics that the client may not describe. Metadata responses silently leave out
-/// such topics, but the broker's log directories show them.
-async fn hidden_topics(
-    cluster: &mut Cluster,
-    id: i32,
-    dirs: &DescribeLogDirsResponse,
-    states: &[PartitionState],
-) -> Result<Option<Obstacle>, ToolError> {
-    let mut unlisted = dirs.results.iter().flat_map(|dir| &dir.topics).map(|it| it.name.as_str()).collect_set();
-    for partition in states {
-        unlisted.remove(partition.topic.as_str());
-    }
-    if unlisted.is_empty() {
-        return Ok(None);
-    }
-    let named = unlisted.into_iter().map(|name| MetadataRequestTopic::default().with_name(Some(topic_name(name))));
-    let request = MetadataRequest::default().with_topics(Some(named.collect())).with_allow_auto_topic_creation(false);
-    let topics = cluster.metadata(&request).await?.topics;
-    let hidden = topics.iter().filter(|topic| topic.error_code == ErrorCode::TopicAuthorizationFailed.code()).count();
-    if hidden == 0 {
-        return Ok(None);
-    }
-    let message = format!("cannot be checked: it has {} that this login may not describe", counted(hidden, "topic"));
-    Ok(Some(Obstacle::new(format!("broker {id}"), message)))
 }
 
 #[cfg(test)]

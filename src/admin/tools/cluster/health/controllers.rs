@@ -20,9 +20,9 @@ pub fn problems(quorum: &Quorum, command: &dyn Fn(&str) -> String) -> Vec<Proble
     let voters = quorum.nodes.iter().filter(|node| node.role == Role::Follower);
     let lagging = voters.filter(|voter| voter.lag_ms.is_none_or(|lag| lag > MAX_VOTER_LAG_MS));
     let problem = |voter: &QuorumNode| {
-        let message = match voter.lag_ms {
-            Some(lag_ms) => {
-                format!("is {} behind, and was last caught up {} s ago", counted(voter.lag, "record"), lag_ms / 1000)
+        let message = match voter.lag.zip(voter.lag_ms) {
+            Some((lag, lag_ms)) => {
+                format!("is {} behind, and was last caught up {} s ago", counted(lag, "record"), lag_ms / 1000)
             }
             None => "has not caught up since the active controller was elected".to_owned(),
         };
@@ -63,7 +63,7 @@ mod tests {
     fn advice(voters: i32, controllers: i32) -> Vec<String> {
         let node = |id| {
             let role = if id > voters { Role::Observer } else { Role::Follower };
-            QuorumNode { id, role, log_end_offset: 9, lag: 0, lag_ms: Some(0), directory_id: None }
+            QuorumNode { id, role, log_end_offset: 9, lag: Some(0), lag_ms: Some(0), directory_id: None }
         };
         let (nodes, controllers) = ((1..=5).map(node).collect(), (1..=controllers).collect());
         let quorum = Quorum { leader: 1, leader_epoch: 1, high_watermark: 9, nodes, controllers, troubles: None };
