@@ -56,6 +56,8 @@ pub fn run(config: NodeConfig, apply: Option<Apply>, on_ready: impl FnOnce()) ->
     let name = config.layers().file.get("ottla.console.cluster.name").filter(|name| !name.is_empty()).cloned();
     let (has_console, schema_registry) = (config.console_enable, config.schema_registry_url.clone());
     let node_id = config.node_id.0;
+    let voters = config.voters.iter().map(|voter| format!("{}@{}", voter.id, voter.address));
+    let controllers = voters.chain(config.bootstrap_servers.iter().map(ToString::to_string)).collect();
     let max_workers = usize::try_from(config.server.max_worker_threads).ok().and_then(std::num::NonZeroUsize::new);
     let runtime =
         host::task::NodeRuntime::new(config.log_dirs.len(), max_workers).context("the runtime cannot be started")?;
@@ -71,6 +73,7 @@ pub fn run(config: NodeConfig, apply: Option<Apply>, on_ready: impl FnOnce()) ->
                         .with_clients(node.clients())
                         .with_mirrors(node.has_mirrors())
                         .with_controller(node.has_controller())
+                        .with_controller_addresses(controllers)
                         .with_changes(Arc::new(move || history.latest()));
                     node.serve_console(Arc::new(console));
                 }

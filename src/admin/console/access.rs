@@ -67,7 +67,7 @@ fn table(may_alter: bool) -> Table<'static, ListedAcl> {
     let kind = |acl: &ListedAcl| acl.resource_type.to_lowercase().replace('_', "-");
     let resource = move |acl: &ListedAcl| {
         html! {
-            span.tag { (kind(acl)) } " " (acl.resource_name) @if acl.pattern_type == "PREFIXED" { span.quiet { "…" } }
+            span.tag { (kind(acl)) } " " (acl.resource_name) @if acl.pattern_type == "PREFIXED" { "… " span.mark { "prefix" } }
         }
     };
     let remove = move |acl: &ListedAcl| {

@@ -134,7 +134,8 @@ fn creations(clients: &[BusyClient]) -> Markup {
         .number("Broker", |it| Some(it.broker.into()), |id| id.to_string())
         .wide()
         .text("New", |it| html! { (it.what) })
-        .number("Count", |it| Some(it.count), format::number);
+        .number("Count", |it| Some(it.count), format::number)
+        .stacked();
     layout::card("Who created the most in the last ten minutes", table.all(clients))
 }
 

@@ -11,8 +11,27 @@ use crate::visit::Visit;
 
 pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     visit.check_describe()?;
-    let content = or_missing(queries::quorum(&mut visit.cluster).await, |quorum| content(&quorum));
+    let content = match queries::quorum(&mut visit.cluster).await {
+        Err(error) if error.is_transient() => without_controller(&visit.console.controllers),
+        quorum => or_missing(quorum, |quorum| content(&quorum)),
+    };
     Ok(View { refresh: charts::REFRESH, ..View::new("Controllers", "Controllers", content) })
+}
+
+/// Renders what is known while no controller describes the quorum. The request's own error is left out, because it
+/// names the healthy broker that has waited for a controller.
+fn without_controller(configured: &[String]) -> Markup {
+    let text = html! {
+        h2 { "No active controller responds" }
+        p { "A majority of the voters must run and reach each other. Start the controllers that are down." }
+    };
+    let table = Table::<String>::new("This node's configuration names no other controller.")
+        .text("Address", |address| html! { span.name { (address) } })
+        .text("State", |_| layout::badge(Tone::Plain, "unknown"));
+    html! {
+        (layout::notice(Tone::Bad, text))
+        (layout::card("Voters in this node's configuration", table.all(configured)))
+    }
 }
 
 fn content(quorum: &Quorum) -> Markup {
@@ -28,7 +47,12 @@ fn content(quorum: &Quorum) -> Markup {
                     "Leader epoch " (quorum.leader_epoch) ". Metadata is committed up to offset "
                     (format::number(quorum.high_watermark)) "."
                 }
-                @for problem in &problems { p { strong { (problem.subject) } " " (layout::advice(&problem.message)) } }
+                @for problem in &problems {
+                    p {
+                        strong { (problem.subject) } " " (layout::advice(&problem.message))
+                        ": " (layout::advice(&problem.advice))
+                    }
+                }
             }))
         }
         (layout::card("Voters", table(&voters)))
@@ -48,7 +72,7 @@ fn table(nodes: &[&QuorumNode]) -> Markup {
         .text("Caught up", caught_up)
         .number("End offset", |it| Some(it.log_end_offset).filter(|end| *end >= 0), format::number)
         .wide()
-        .number("Lag", |it| Some(it.lag), format::number)
+        .number("Lag", |it| it.lag, format::number)
         .all(nodes)
 }
 
@@ -59,8 +83,14 @@ mod tests {
     #[test]
     fn a_voter_that_is_down_is_a_warning() {
         for (lag_ms, tone) in [(Some(0), "notice good"), (Some(60_000), "notice warn")] {
-            let nodes =
-                vec![QuorumNode { id: 2, role: Role::Follower, log_end_offset: 9, lag: 0, lag_ms, directory_id: None }];
+            let nodes = vec![QuorumNode {
+                id: 2,
+                role: Role::Follower,
+                log_end_offset: 9,
+                lag: Some(0),
+                lag_ms,
+                directory_id: None,
+            }];
             let quorum = Quorum {
                 leader: 1,
                 leader_epoch: 1,

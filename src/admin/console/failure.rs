@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 use model::ErrorCode;
+use model::acl::AclOperation;
 use tools::queries::ToolError;
 use web::StatusCode;
 
@@ -26,6 +27,17 @@ impl Failure {
     /// Returns the failure for a parameter with a wrong value.
     pub fn invalid(message: impl Into<String>) -> Self {
         Self::Tool(ToolError::Usage(message.into()))
+    }
+
+    /// Names the right that a page needs, if the cluster has refused the page. A broker's refusal does not name it.
+    pub fn naming(self, right: Option<AclOperation>) -> Self {
+        let code = ErrorCode::ClusterAuthorizationFailed;
+        match (&self, right) {
+            (Self::Tool(error), Some(right)) if error.is(code) => {
+                Self::Tool(ToolError::kafka(code, format!("this page needs {right:?} on the cluster")))
+            }
+            _ => self,
+        }
     }
 
     /// Returns the page that explains the failure.

@@ -102,8 +102,12 @@ pub fn button(label: &str, address: &str) -> Markup {
 
 /// Builds a URL from a path and query parameters.
 pub fn link(path: &str, parameters: &[(&str, &str)]) -> String {
-    let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(parameters).finish();
-    if query.is_empty() { path.to_owned() } else { format!("{path}?{query}") }
+    if parameters.is_empty() { path.to_owned() } else { format!("{path}?{}", query(parameters)) }
+}
+
+/// Encodes the query of a URL.
+pub fn query(parameters: &[(&str, &str)]) -> String {
+    form_urlencoded::Serializer::new(String::new()).extend_pairs(parameters).finish()
 }
 
 /// Returns the parameters of a request, without those named in `except`.
@@ -112,7 +116,11 @@ pub fn parameters<'a>(request: &'a Request, except: &[&str]) -> Vec<(&'a str, &'
     all.filter(|(name, _)| !except.contains(name)).collect()
 }
 
-/// Renders a link to the page of a topic.
+/// Renders a link to the page of a topic. A long name may wrap after its dots.
 pub fn topic_link(name: &str) -> Markup {
-    html! { a.name href=(link("/topic", &[("name", name)])) { (name) } }
+    html! {
+        a.name href=(link("/topic", &[("name", name)])) {
+            @for part in name.split_inclusive('.') { (part) @if part.ends_with('.') { wbr; } }
+        }
+    }
 }

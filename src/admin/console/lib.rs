@@ -88,6 +88,8 @@ pub struct Console {
     changes: Option<Changes>,
     has_mirrors: Arc<dyn Fn() -> bool + Send + Sync>,
     has_controller: Arc<dyn Fn() -> bool + Send + Sync>,
+    /// The addresses of the controllers, for the time when none of them responds.
+    controllers: Vec<String>,
     activity: Arc<Mutex<Activity>>,
     sessions: Sessions,
     balancing: actions::Balancing,
@@ -116,6 +118,7 @@ impl Console {
             changes: None,
             has_mirrors: Arc::new(|| false),
             has_controller: Arc::new(|| true),
+            controllers: Vec::new(),
             activity: Arc::default(),
             sessions: Sessions::new(),
             balancing: actions::Balancing::default(),
@@ -151,6 +154,11 @@ impl Console {
     /// may be stale.
     pub fn with_controller(self, has_controller: Arc<dyn Fn() -> bool + Send + Sync>) -> Self {
         Self { has_controller, ..self }
+    }
+
+    /// Names the controllers of the node's configuration, such as `1@host:9093`.
+    pub fn with_controller_addresses(self, controllers: Vec<String>) -> Self {
+        Self { controllers, ..self }
     }
 
     /// Sets the history that the charts show.
@@ -198,7 +206,7 @@ impl Console {
                 .with_header("content-disposition", format!("attachment; filename=\"{name}\"")),
             Ok(Content::View(view)) => frame::page(&visit.header(), &view),
             Err(Failure::Tool(ToolError::Login(reason))) => login::ask(self, request, &reason),
-            Err(failure) => frame::page(&visit.header(), &failure.view()),
+            Err(failure) => frame::page(&visit.header(), &failure.naming(frame::needed_right(&request.path)).view()),
         })
     }
 }

@@ -1,7 +1,7 @@
 //! The mirrors that copy topics from other clusters.
 
 use maud::{Markup, html};
-use tools::queries::{self, DescribedMirror, MirroredTopic};
+use tools::queries::{self, DescribedMirror, MirroredTopic, ToolError};
 
 use crate::charts;
 use crate::failure::Failure;
@@ -9,13 +9,48 @@ use crate::layout::table::{self, Table};
 use crate::layout::{self, Tone, View, format, link};
 use crate::visit::Visit;
 
-const MAX_PROBLEMS: usize = 20;
+/// The number of problems that are listed for a mirror, and of warnings.
+const MAX_LISTED: usize = 20;
+
+/// Returns the named mirror, or else all, with the warnings of `ottla mirror describe`.
+async fn read(visit: &mut Visit<'_>, name: Option<&str>) -> Result<Vec<DescribedMirror>, ToolError> {
+    let mut mirrors = queries::mirrors(&mut visit.cluster).await?;
+    mirrors.retain(|mirror| name.is_none_or(|name| mirror.name == name));
+    if mirrors.iter().any(DescribedMirror::has_stopped_topics) {
+        // Use another connection, so that a source that is gone does not use up the time for the rest of the page.
+        let mut cluster = visit.connect().await?;
+        for mirror in mirrors.iter_mut().filter(|mirror| mirror.has_stopped_topics()) {
+            mirror.ask_source(&mut cluster).await;
+        }
+    }
+    Ok(mirrors)
+}
+
+/// Renders the overview's notice of the mirrors that need attention; `None` if none does.
+pub async fn notice(visit: &mut Visit<'_>) -> Option<Markup> {
+    if !(visit.console.has_mirrors)() {
+        return None;
+    }
+    let mut mirrors = read(visit, None).await.unwrap_or_else(|error| {
+        visit.cluster.missing().add_entries("the mirrors", &error);
+        Vec::new()
+    });
+    mirrors.retain(|it| !it.warnings.is_empty() || !it.all_problems().is_empty() || is_lag_unknown(it));
+    if mirrors.is_empty() {
+        return None;
+    }
+    let text = html! {
+        h2 { "Mirrors that need attention" }
+        ul.problems { @for mirror in &mirrors { li { (mirror_link(mirror)) " " (badges(mirror)) } } }
+    };
+    Some(layout::notice(Tone::Warn, text))
+}
 
 pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
-    let mirrors = queries::mirrors(&mut visit.cluster).await?;
+    let mirrors = read(visit, None).await?;
     let table = Table::<DescribedMirror>::new("No mirror copies topics into this cluster.")
-        .text("Mirror", |it| html! { a.name href=(link("/mirror", &[("name", &it.name)])) { (it.name) } })
-        .text("State", |it| state(it.state, !it.all_problems().is_empty()))
+        .text("Mirror", mirror_link)
+        .text("State", badges)
         .text("Source", |it| html! { (it.source) })
         .wide()
         .number("Topics", |it| it.topics.len().try_into().ok(), format::number)
@@ -28,9 +63,10 @@ pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
 
 pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let name = visit.required("name")?;
-    let mirror = queries::mirrors(&mut visit.cluster).await?.into_iter().find(|mirror| mirror.name == name);
+    let mirror = read(visit, Some(name)).await?.pop();
     let mut mirror = mirror.ok_or_else(|| Failure::NotFound(format!("there is no mirror {name}")))?;
-    let problems = mirror.all_problems();
+    let findings = findings(visit, &mirror);
+    let badges = badges(&mirror);
     let figures = layout::figures(&[
         ("Topics", format::count(mirror.topics.len())),
         ("Lag", format::known(mirror.lag, format::number)),
@@ -40,23 +76,18 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let filter = table::filter(visit.request, "topic", &mut mirror.topics, |topic| topic.name.clone());
     let topics = topics().paged(visit.request, mirror.topics);
     let content = html! {
-        @if !problems.is_empty() {
-            (layout::notice(Tone::Bad, html! { ul {
-                @for problem in problems.iter().take(MAX_PROBLEMS) { li { (layout::advice(problem)) } }
-                @if problems.len() > MAX_PROBLEMS { li { "and " (problems.len() - MAX_PROBLEMS) " more" } }
-            } }))
-        }
+        (findings)
         (figures)
         (layout::card_with(&format!("Topics from {}", mirror.source), filter, topics))
     };
     let view = View::new(name, "Mirrors", content).under("Mirrors", "/mirrors");
-    Ok(View { refresh: charts::REFRESH, badges: state(mirror.state, false), ..view })
+    Ok(View { refresh: charts::REFRESH, badges, ..view })
 }
 
 fn topics() -> Table<'static, MirroredTopic> {
     let progress = |topic: &MirroredTopic| {
         html! {
-            (state(topic.state, topic.partitions.iter().any(|partition| partition.problem.is_some())))
+            (topic_badges(topic))
             @if let Some(percent) = topic.percent_copied {
                 " " progress max="100" value=(percent) {} " " span.quiet { (percent) " % copied" }
             }
@@ -73,13 +104,76 @@ fn topics() -> Table<'static, MirroredTopic> {
         .number("Behind", |it| signed(it.lag_ms), format::duration)
 }
 
-fn state(state: &str, has_problems: bool) -> Markup {
+fn mirror_link(mirror: &DescribedMirror) -> Markup {
+    html! { a.name href=(link("/mirror", &[("name", &mirror.name)])) { (mirror.name) } }
+}
+
+/// Renders a mirror's problems, their remedies and its warnings.
+fn findings(visit: &Visit<'_>, mirror: &DescribedMirror) -> Markup {
+    let list = |tone, title: &str, lines: &[String]| {
+        let text = html! {
+            h2 { (title) }
+            ul {
+                @for line in lines.iter().take(MAX_LISTED) { li { (layout::advice(line)) } }
+                @if lines.len() > MAX_LISTED { li { "and " (lines.len() - MAX_LISTED) " more" } }
+            }
+        };
+        html! { @if !lines.is_empty() { (layout::notice(tone, text)) } }
+    };
+    html! {
+        (list(Tone::Bad, "Problems", &mirror.all_problems()))
+        (list(Tone::Warn, "Warnings", &mirror.warnings))
+        (list(Tone::Plain, "What to do", &mirror.remedies(&visit.cluster)))
+    }
+}
+
+fn is_lag_unknown(mirror: &DescribedMirror) -> bool {
+    mirror.topics.iter().any(lacks_lag)
+}
+
+/// Returns true if a topic should have a lag, and has none.
+fn lacks_lag(topic: &MirroredTopic) -> bool {
+    topic.lag.is_none() && matches!(topic.state, "mirroring" | "paused")
+}
+
+fn badges(mirror: &DescribedMirror) -> Markup {
+    let mut marks = Vec::new();
+    if !mirror.all_problems().is_empty() {
+        marks.push((Tone::Bad, "problems"));
+    }
+    if is_lag_unknown(mirror) {
+        marks.push((Tone::Warn, "lag unknown"));
+    }
+    if !mirror.warnings.is_empty() {
+        marks.push((Tone::Warn, "warnings"));
+    }
+    state(mirror.state, &marks)
+}
+
+fn topic_badges(topic: &MirroredTopic) -> Markup {
+    let mut marks = Vec::new();
+    if topic.partitions.iter().any(|partition| partition.has_failed) {
+        marks.push((Tone::Bad, "failed"));
+    } else if topic.partitions.iter().any(|partition| partition.problem.is_some()) {
+        marks.push((Tone::Bad, "problems"));
+    }
+    if lacks_lag(topic) {
+        marks.push((Tone::Warn, "lag unknown"));
+    }
+    if topic.partitions.iter().any(|partition| partition.skipped > Some(0)) {
+        marks.push((Tone::Warn, "skipped offsets"));
+    }
+    state(topic.state, &marks)
+}
+
+/// Renders a state, followed by what is amiss. The state is green only if nothing is.
+fn state(state: &str, marks: &[(Tone, &str)]) -> Markup {
     let tone = match state {
-        "mirroring" => Tone::Good,
-        "stopped" => Tone::Plain,
+        "mirroring" if marks.is_empty() => Tone::Good,
+        "mirroring" | "stopped" => Tone::Plain,
         _ => Tone::Warn,
     };
-    html! { (layout::badge(tone, state)) @if has_problems { " " (layout::badge(Tone::Bad, "problems")) } }
+    html! { (layout::badge(tone, state)) @for (tone, mark) in marks { " " (layout::badge(*tone, mark)) } }
 }
 
 fn signed(ms: Option<u64>) -> Option<i64> {

@@ -10,7 +10,7 @@ use crate::hot_brokers::HotBrokers;
 use crate::layout::table::Table;
 use crate::layout::{self, Tone, View, format, link};
 use crate::visit::Visit;
-use crate::{charts, client_properties, groups, topics};
+use crate::{charts, client_properties, groups, mirrors, topics};
 
 /// Disks whose usage exceeds this percentage are reported.
 const MAX_DISK_USAGE: u8 = 90;
@@ -28,7 +28,10 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
 
 async fn of_cluster(visit: &mut Visit<'_>) -> Result<Markup, Failure> {
     let topics = queries::topics(&mut visit.cluster).await?;
+    let gaps = visit.cluster.missing().gaps();
+    let mirrors = mirrors::notice(visit).await;
     let health = queries::health(&mut visit.cluster, MAX_DISK_USAGE).await;
+    let is_complete = visit.cluster.missing().gaps() == gaps;
     let brokers = health.as_ref().map(|health| health.listed_brokers.as_slice()).unwrap_or_default();
     let running = brokers.iter().filter(|broker| !broker.is_fenced && !broker.is_unreachable).count();
     let size: Option<i64> = brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| broker.log_bytes).sum();
@@ -48,14 +51,19 @@ async fn of_cluster(visit: &mut Visit<'_>) -> Result<Markup, Failure> {
     let busiest = busiest(&activity, topics.iter().map(|topic| topic.name.as_str()));
     Ok(html! {
         (or_missing(health, |health| html! {
-            @if !health.problems.is_empty() || health.warnings.is_empty() { (verdict(visit, &health.problems, health.reassigning)) }
-            @if !health.warnings.is_empty() { (warnings(visit, &health.warnings)) }
+            @if !health.problems.is_empty() { div #verdict { (verdict(visit, &health.problems)) } }
+            @else if health.warnings.is_empty() && mirrors.is_none() {
+                div #verdict { (without_problems(health.reassigning, is_complete)) }
+            }
+            @if !health.warnings.is_empty() { div #warnings { (warnings(visit, &health.warnings)) } }
             @for repairs in &health.repairs { p.quiet { (layout::advice(repairs)) } }
         }))
+        @if let Some(mirrors) = &mirrors { div #mirrors { (mirrors) } }
         (hot.notice())
         (figures)
         (charts::of_cluster(&activity, busiest))
         (brokers)
+        p.caption.wide { "A broker's In and Out are means of the last three minutes, so they trail the Throughput chart." }
     })
 }
 
@@ -88,7 +96,11 @@ async fn of_user(visit: &mut Visit<'_>) -> Result<Markup, Failure> {
 /// Renders the health summary when no problem was found. While replicas are being reassigned, the summary does not say
 /// that all is well. A reassignment could be stuck without our noticing, because a leader that runs Apache Kafka
 /// reports neither its traffic nor the progress of its reassignments.
-fn without_problems(reassigning: usize) -> Markup {
+fn without_problems(reassigning: usize, is_complete: bool) -> Markup {
+    if !is_complete {
+        let text = html! { h2 { "Not everything could be checked" } p { "No problems were found in the rest." } };
+        return layout::notice(Tone::Warn, text);
+    }
     let checked = html! { p { "No problems found in brokers, controllers, disks, topics, transactions or groups." } };
     if reassigning == 0 {
         return layout::notice(Tone::Good, html! { h2 { "All is well" } (checked) });
@@ -101,10 +113,7 @@ fn without_problems(reassigning: usize) -> Markup {
     layout::notice(Tone::Plain, text)
 }
 
-fn verdict(visit: &Visit<'_>, problems: &[Problem], reassigning: usize) -> Markup {
-    if problems.is_empty() {
-        return without_problems(reassigning);
-    }
+fn verdict(visit: &Visit<'_>, problems: &[Problem]) -> Markup {
     let problems: Vec<&Problem> = problems.iter().filter(|problem| !problem.is_summed_up()).collect();
     let (tone, state) = match problems.iter().map(|problem| problem.severity).min() {
         Some(Severity::Outage) => (Tone::Bad, "Outage"),
@@ -192,13 +201,17 @@ fn table(brokers: &[ListedBroker], traffic: &Traffic, hot: &HotBrokers, may_drai
     };
     let configs = |id: i32| link("/configs", &[("type", "broker"), ("name", &id.to_string())]);
     let drain = |id: i32| link("/drain", &[("broker", &id.to_string())]);
+    let name = |broker: &ListedBroker| {
+        html! {
+            a.name href=(configs(broker.id)) { "Broker " (broker.id) }
+            @if let Some(rack) = &broker.rack { " " span.tag title="Rack" { (rack) } }
+            (hot.badge(broker.id))
+            div.quiet.wide { (broker.address) }
+        }
+    };
     Table::<ListedBroker>::new("The brokers could not be listed.")
-        .text("Broker", |it| html! { a.name href=(configs(it.id)) { "Broker " (it.id) } (hot.badge(it.id)) })
+        .text("Broker", name)
         .text("State", state)
-        .text("Address", |it| html! { (it.address) })
-        .wide()
-        .text("Rack", |it| html! { (it.rack.as_deref().unwrap_or(format::UNKNOWN)) })
-        .wide()
         .number("Leader of", |it| Some(it.leaders as i64), format::number)
         .wide()
         .number("Replicas", |it| Some(it.replicas as i64), format::number)
@@ -216,8 +229,9 @@ fn table(brokers: &[ListedBroker], traffic: &Traffic, hot: &HotBrokers, may_drai
 mod tests {
     #[test]
     fn all_is_well_only_without_a_move() {
-        assert!(super::without_problems(0).into_string().contains("All is well"));
-        let moving = super::without_problems(2).into_string();
+        assert!(super::without_problems(0, true).into_string().contains("All is well"));
+        assert!(!super::without_problems(0, false).into_string().contains("All is well"));
+        let moving = super::without_problems(2, true).into_string();
         assert!(moving.contains("progress of 2 partitions") && !moving.contains("All is well"), "{moving}");
     }
 }

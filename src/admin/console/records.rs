@@ -1,9 +1,10 @@
-//! The pages that search the records of a topic, and that follow its end.
+//! The page that searches the records of a topic, and the parts that the other pages about records share with it.
 
 pub mod conditions;
 pub mod dead_letter;
 pub mod export;
 pub mod highlight;
+pub mod live;
 pub mod one;
 
 use std::time::Duration;
@@ -30,8 +31,8 @@ const LISTED_HEADERS: usize = 6;
 const MAX_COPIED_HEADERS: usize = 10_000;
 /// The time limit of a search. The same limit applies to the wait before a search can start.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The time limit of each search for new records.
-const TAIL_TIMEOUT: Duration = Duration::from_secs(2);
+/// The parameters that say where a page starts, in contrast to those that say what the search is.
+const PAGING: [&str; 4] = ["older", "newer", "since", "id"];
 /// The longest URL that proxies can be trusted to pass on. A link to the next page of records has an offset for each
 /// partition. If that makes the URL longer than this, the link is replaced with a form.
 const MAX_ADDRESS_BYTES: usize = 2_000;
@@ -39,16 +40,12 @@ const MAX_ADDRESS_BYTES: usize = 2_000;
 pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let (request, name) = (visit.request, visit.required("topic")?);
     let outline = queries::topic_outline(&mut visit.cluster, name).await?;
-    // When the user pages through the results, `before` holds a cursor (an offset for each partition). Do not show a
-    // cursor in the form, because it means nothing to users. With the field empty, a new search or an export starts at
-    // the end of the topic again.
-    let typed = request.parameter("before").filter(|text| text.parse::<Cursor>().is_err());
+    // The form lacks the parameters of paging, so a new search or an export starts at the newest records again.
     let form = html! {
         form.inline {
             (conditions::fields(request, name))
-            label.long {
-                "Before" input name="before" value=[typed] placeholder="@2026-01-31T12:00:00, @2h or an offset";
-            }
+            div.long { (forms::field(request, "from", "From", "1h, a time or an offset")) }
+            div.long { (forms::field(request, "before", "Before", "2026-01-31 12:00, 2h or an offset")) }
             button.primary { "Search" }
             button formaction="/export" { "Export…" }
         }
@@ -61,60 +58,28 @@ pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
         Err(error) if is_mistake(&error) => return Ok(refusal(visit, &outline, "Records", &form, &error)),
         found => found?,
     };
+    let disorder = disorder(visit, &search, &found).await;
+    let listing = Listing { topic: name, decoders: search.decoders, schemas: &schemas, back: way_back(request) };
     let content = html! {
         section.card.records {
             (form)
             (undecoded(&found))
-            (table(name, &found.records, search.decoders, &schemas, "No records found."))
+            (disorder)
+            (listing.table(&found.records, "No records found."))
             footer {
                 span.quiet { (summary(&found)) }
-                @if found.has_newer {
-                    (go(request, "Newest", "before", "latest"))
-                    (go(request, "← Newer", "after", &found.newer.to_string()))
+                @if found.has_newer && found.passed_over == 0 {
+                    (go(request, "Newest", &[]))
+                    (go(request, "← Newer", &[("newer", &found.newer.to_string())]))
                 }
                 @if let Some(older) = &found.older {
-                    (go(request, "Older →", "before", &older.to_string()))
-                    (go(request, "Oldest", "after", "earliest"))
+                    (go(request, "Older →", &[("older", &older.to_string())]))
+                    (go(request, "Oldest", &[("newer", "earliest")]))
                 }
             }
         }
     };
     Ok(topic::view(visit, &outline, "Records", content))
-}
-
-/// Shows the newest records after the cursor `since`. The script asks again every second, and adds the new rows.
-pub async fn tail(visit: &mut Visit<'_>) -> Result<View, Failure> {
-    let (request, name) = (visit.request, visit.required("topic")?);
-    let outline = queries::topic_outline(&mut visit.cluster, name).await?;
-    let form = html! {
-        form.inline {
-            (conditions::fields(request, name))
-            button { "Filter" }
-            button #pause type="button" hidden { "Pause" }
-            span #pulse .badge.good hidden { "live" }
-        }
-    };
-    let since: Option<Cursor> = conditions::parsed(request, "since")?;
-    let is_first = since.is_none();
-    let search = match search(visit, name) {
-        Ok(search) => Search { since: since.unwrap_or_default(), timeout: TAIL_TIMEOUT, ..search },
-        Err(error) => return Ok(refusal(visit, &outline, "Live", &form, &error)),
-    };
-    let (found, schemas) = match run(visit, &search).await {
-        Err(error) if is_mistake(&error) => return Ok(refusal(visit, &outline, "Live", &form, &error)),
-        found => found?,
-    };
-    let (cursor, has_skipped) = (found.newer.to_string(), !is_first && found.older.is_some());
-    let next = link("", &[layout::parameters(request, &["since"]), vec![("since", &cursor)]].concat());
-    let content = html! {
-        section #tail .card.records data-next=(next.trim_start_matches('?')) data-skipped[has_skipped] {
-            (form)
-            div #undecoded { (undecoded(&found)) }
-            div #rows { (table(name, &found.records, search.decoders, &schemas, "Waiting for records…")) }
-            noscript { footer { (go(request, "Show new records", "since", &cursor)) } }
-        }
-    };
-    Ok(topic::view(visit, &outline, "Live", content))
 }
 
 fn is_mistake(error: &ToolError) -> bool {
@@ -140,6 +105,8 @@ fn newest(visit: &Visit<'_>, partitions: &str) -> Result<Search, ToolError> {
         origin: Origin::Position(Position::Latest),
         is_forward: false,
         since: Cursor::default(),
+        from: Position::Earliest,
+        before: Position::Latest,
         filter: Filter::default(),
         decoders: conditions::decoders(visit.request)?,
         registry: visit.registry().schemas(partitions.split(':').next().unwrap_or_default()),
@@ -150,16 +117,16 @@ fn newest(visit: &Visit<'_>, partitions: &str) -> Result<Search, ToolError> {
     })
 }
 
-/// Returns the search for the page that `before` or `after` names.
+/// Returns the search between the limits `from` and `before`, for the page that `older` or `newer` names.
 fn paged_search(visit: &Visit<'_>, topic: &str) -> Result<Search, ToolError> {
     let request = visit.request;
-    let after = request.parameter("after");
-    let text = after.or(request.parameter("before")).unwrap_or("latest").trim();
-    // Also accept a time in the format that the pages show, with or without seconds.
-    let time = || format!("@{}", full_time(text.trim_start_matches('@'))).parse();
-    let origin = text.parse().or_else(|error| if text.contains(':') { time() } else { Err(error) });
-    let origin = origin.map_err(|error| ToolError::Usage(format!("{text}: {error}")))?;
-    Ok(Search { origin, is_forward: after.is_some(), ..search(visit, topic)? })
+    let from = conditions::limit(request, "from", "From")?.unwrap_or(Position::Earliest);
+    let before = conditions::limit(request, "before", "Before")?.unwrap_or(Position::Latest);
+    let newer: Option<Origin> = conditions::parsed(request, "newer")?;
+    let older: Option<Origin> = conditions::parsed(request, "older")?;
+    let is_forward = newer.is_some();
+    let origin = newer.or(older).unwrap_or(Origin::Position(before));
+    Ok(Search { origin, is_forward, from, before, ..search(visit, topic)? })
 }
 
 /// Turns a time such as `2026-01-31 12:00` into the form that commands take.
@@ -200,16 +167,45 @@ fn undecoded(found: &SearchResult) -> Markup {
     layout::notice(Tone::Warn, html! { "Only the stored bytes of " (records) " were searched: " (cause) "." })
 }
 
+/// Warns that timestamps which are out of order may keep records off this page.
+async fn disorder(visit: &mut Visit<'_>, search: &Search, found: &SearchResult) -> Markup {
+    let partitions = queries::disordered_partitions(&mut visit.cluster, search, found).await.unwrap_or_else(|error| {
+        visit.cluster.missing().add_detail("the check for timestamps that are out of order", &error);
+        Vec::new()
+    });
+    html! {
+        @if found.passed_over > 0 {
+            (layout::notice(Tone::Plain, html! {
+                p {
+                    "Each partition was searched up to its first record from that time on. The "
+                    (format::number(found.passed_over)) " later offsets were not searched. "
+                    "They can hold older records, if timestamps are out of order."
+                }
+                (go(visit.request, "Search them too", &[("older", "latest")]))
+            }))
+        }
+        @if !partitions.is_empty() && !found.is_timed_out {
+            (layout::notice(Tone::Plain, html! {
+                "Timestamps are out of order in " (format::counted(partitions.len(), "partition"))
+                " (" (format::ids(&partitions[..partitions.len().min(20)])) "): "
+                "lower offsets have newer records than some of these. Set From to a time to find them."
+            }))
+        }
+    }
+}
+
 fn summary(found: &SearchResult) -> String {
-    let (shown, searched) =
-        (format::counted(found.records.len(), "record"), format::number(found.searched.records as i64));
-    let end = if found.is_timed_out { "; the search stopped at its time limit" } else { "" };
-    format!("{shown} of {searched} read, the newest first{end}")
+    let shown = format::counted(found.records.len(), "record");
+    let searched = format::number(found.searched.records as i64);
+    if found.is_timed_out {
+        return format!("{shown} of {searched} read; the search stopped at its time limit, so newer ones may follow");
+    }
+    format!("{shown} of {searched} read, the newest first")
 }
 
 /// Renders a button that repeats the search from another place.
-fn go(request: &Request, label: &str, name: &str, place: &str) -> Markup {
-    let parameters = [layout::parameters(request, &["before", "after", "since"]), vec![(name, place)]].concat();
+fn go(request: &Request, label: &str, place: &[(&str, &str)]) -> Markup {
+    let parameters = [&layout::parameters(request, &PAGING), place].concat();
     let address = link(&request.path, &parameters);
     html! {
         @if address.len() <= MAX_ADDRESS_BYTES { a.button.small href=(address) { (label) } }
@@ -217,26 +213,47 @@ fn go(request: &Request, label: &str, name: &str, place: &str) -> Markup {
     }
 }
 
-fn table(topic: &str, records: &[FoundRecord], decoders: Decoders, schemas: &Schemas, if_empty: &str) -> Markup {
-    let offset = |record: &FoundRecord| {
-        let place = one::Place { topic, partition: record.partition, offset: record.offset };
-        html! { a.name href=(place.link("/record", decoders)) { (format::number(record.offset)) } }
-    };
-    let key = |record: &FoundRecord| match record.stored(Side::Key) {
-        Some(key) => values::short(key, decoders.key, schemas),
-        None => values::mark("no key"),
-    };
-    let value = |record: &FoundRecord| match record.stored(Side::Value) {
-        Some(value) => highlight::highlighted(values::short(value, decoders.value, schemas)),
-        None => null_value(record),
-    };
-    Table::<FoundRecord>::new(if_empty)
-        .text("Time", |it| html! { time { (format::exact_time(it.timestamp_ms)) } })
-        .right("Partition", |it| html! { span.tag { (it.partition) } })
-        .right("Offset", offset)
-        .text("Key", |it| html! { code { (key(it)) } })
-        .text("Value", |it| html! { (outcome(it.outcome)) code { (value(it)) } (headers(it)) })
-        .all(records)
+/// Returns the query with which a record's page leads back to this page. If the query is too long for a link, the way
+/// leads to the first page of the same search.
+fn way_back(request: &Request) -> Option<String> {
+    let queries = [&[][..], &PAGING].map(|except| layout::query(&layout::parameters(request, except)));
+    // Encoding the query as a parameter makes it longer.
+    queries.into_iter().find(|query| query.len() <= MAX_ADDRESS_BYTES / 2)
+}
+
+/// What is needed to list the records of a topic.
+struct Listing<'a> {
+    topic: &'a str,
+    decoders: Decoders,
+    schemas: &'a Schemas,
+    /// See [`way_back`].
+    back: Option<String>,
+}
+
+impl Listing<'_> {
+    fn table(&self, records: &[FoundRecord], if_empty: &str) -> Markup {
+        let Self { topic, decoders, schemas, back } = self;
+        let back = back.as_ref().map(|back| format!("&{}", layout::query(&[("back", back)]))).unwrap_or_default();
+        let offset = |record: &FoundRecord| {
+            let place = one::Place { topic, partition: record.partition, offset: record.offset };
+            html! { a.name href={ (place.link("/record", *decoders)) (back) } { (format::number(record.offset)) } }
+        };
+        let key = |record: &FoundRecord| match record.stored(Side::Key) {
+            Some(key) => values::short(key, decoders.key, schemas),
+            None => values::mark("no key"),
+        };
+        let value = |record: &FoundRecord| match record.stored(Side::Value) {
+            Some(value) => highlight::highlighted(values::short(value, decoders.value, schemas)),
+            None => null_value(record),
+        };
+        Table::<FoundRecord>::new(if_empty)
+            .text("Time", |it| html! { time { (format::exact_time(it.timestamp_ms)) } })
+            .right("Partition", |it| html! { span.tag { (it.partition) } })
+            .right("Offset", offset)
+            .text("Key", |it| html! { code { (key(it)) } })
+            .text("Value", |it| html! { (outcome(it)) code { (value(it)) } (headers(it)) })
+            .all(records)
+    }
 }
 
 fn null_value(record: &FoundRecord) -> Markup {
@@ -260,13 +277,15 @@ fn headers(record: &FoundRecord) -> Markup {
     }
 }
 
-/// Marks a record that `read_committed` consumers do not get.
-fn outcome(outcome: Outcome) -> Markup {
-    let (tone, label, explanation) = match outcome {
+/// Marks a record that `read_committed` consumers do not get. An outcome that can still change names its record, so
+/// that the Live tab can ask for it again.
+fn outcome(record: &FoundRecord) -> Markup {
+    let (tone, label, explanation) = match record.outcome {
         Outcome::Committed => return html! {},
         Outcome::Aborted => (Tone::Bad, "aborted", "Its transaction was aborted: read_committed consumers skip it."),
         Outcome::Pending => (Tone::Warn, "pending", "An open transaction holds it back from read_committed consumers."),
         Outcome::Unknown => (Tone::Plain, "unchecked", "The leader did not say in time whether it was aborted."),
     };
-    html! { span.outcome title=(explanation) { (layout::badge(tone, label)) } }
+    let open = if record.outcome == Outcome::Aborted { None } else { Some(live::name_of(record)) };
+    html! { span.outcome title=(explanation) data-open=[open] { (layout::badge(tone, label)) } }
 }

@@ -112,6 +112,7 @@ fn summary(partitions: &[PartitionState]) -> Markup {
                 (format::count(under_replicated)) " under-replicated"
             }
         }
+        @if tone == Tone::Good { p { "This covers the topics that you may describe." } }
         @if reassigning > 0 { p { "Being reassigned: " (format::count(reassigning)) "." } }
     };
     layout::notice(tone, text)

@@ -27,7 +27,7 @@ pub async fn content(visit: &mut Visit<'_>) -> Option<Result<Content, Failure>> 
         "/topics" => topics::list(visit).await,
         "/topic" => topic::page(visit).await,
         "/records" => records::list(visit).await,
-        "/tail" => records::tail(visit).await,
+        "/tail" => records::live::page(visit).await,
         "/record" => records::one::page(visit).await,
         "/value" => return Some(records::one::value(visit).await),
         "/export" => return Some(records::export::page(visit).await),

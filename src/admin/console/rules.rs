@@ -14,8 +14,10 @@ pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let table = Table::<ListedRule>::new("There are no rules.")
         .text("Rule", |rule| html! { span.name { (rule.name) } })
         .text("Topics", |rule| tags(&rule.topics))
+        .labelled()
         .text("Except", |rule| tags(&rule.except))
-        .text("Demands", |rule| html! { (rule.demands()) })
+        .labelled()
+        .text("Demands", |rule| html! { div { (rule.demands()) } })
         .stacked()
         .all(&rules);
     let how = html! { span.quiet { "Change them with " code { "ottla rule set" } } };

@@ -3,6 +3,7 @@
 mod activity;
 mod consequences;
 mod groups;
+mod hidden;
 mod mirrors;
 mod records;
 mod replication;

@@ -125,7 +125,7 @@ async fn readers(visit: &mut Visit<'_>, topic: &str) -> Markup {
     rows.retain(|row| row.has_offsets);
     rows.sort_by_key(|row| Reverse(row.lag));
     html! {
-        @if rows.is_empty() { (layout::empty("No group has committed an offset for this topic.")) }
+        @if rows.is_empty() { (layout::empty("No group that you may describe has committed an offset for this topic.")) }
         @else { (groups::table().all(&rows[..rows.len().min(MAX_GROUPS)])) }
         @if rows.len() > MAX_GROUPS {
             footer.quiet {

@@ -27,7 +27,7 @@ fn section(blocking: &BlockingTransactions) -> Markup {
     html! {
         @if let Some(first) = blocking.unchecked.first() {
             (layout::notice(Tone::Warn, html! {
-                "Partitions that could not be checked, because no leader reported their offsets: " (first)
+                "These partitions could not be checked: " (first)
                 @if blocking.unchecked.len() > 1 { " and " (blocking.unchecked.len() - 1) " more" }
             }))
         }
@@ -59,20 +59,19 @@ fn table(transactions: &[BlockingTransaction]) -> Markup {
         };
         html! { @if it.transactional_id.is_some() || it.is_hanging() { a href=(address) { "Abort…" } } }
     };
-    Table::<BlockingTransaction>::new("No open transaction is blocking consumers with isolation.level=read_committed.")
-        .text(
-            "Partition",
-            |it| html! { (layout::topic_link(&it.producer.topic)) " " span.tag { (it.producer.partition) } },
-        )
-        .text("Transactional id", id)
-        .text("Last record", |it| format::time(it.producer.last_timestamp_ms))
-        .wide()
-        .number("Start offset", |it| it.producer.start_offset, format::number)
-        .wide()
-        .number("Blocked offsets", |it| Some(it.waiting), format::number)
-        .wide()
-        .right("", abort)
-        .all(transactions)
+    Table::<BlockingTransaction>::new(
+        "No open transaction is blocking read_committed consumers of the topics that you may describe.",
+    )
+    .text("Partition", |it| html! { (layout::topic_link(&it.producer.topic)) " " span.tag { (it.producer.partition) } })
+    .text("Transactional id", id)
+    .text("Last record", |it| format::time(it.producer.last_timestamp_ms))
+    .wide()
+    .number("Start offset", |it| it.producer.start_offset, format::number)
+    .wide()
+    .number("Blocked offsets", |it| Some(it.waiting), format::number)
+    .wide()
+    .right("", abort)
+    .all(transactions)
 }
 
 fn ids() -> Table<'static, ListedTransaction> {

@@ -138,7 +138,7 @@ impl<'a> Visit<'a> {
         Header {
             user: self.console.listener.needs_login().then_some(self.user()),
             has_session: self.console.sessions.find(self.request).is_some(),
-            sees_cluster: self.may(AclOperation::Describe),
+            rights: self.rights,
             missing: self.cluster.missing().take().iter().map(ToString::to_string).collect(),
             ..Header::of_nobody(self.console)
         }

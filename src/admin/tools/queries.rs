@@ -17,6 +17,7 @@ pub use crate::configs::{
 pub use crate::connect::connect;
 pub use crate::consume::filter::Filter;
 pub use crate::consume::search::{Cursor, FoundHeader, FoundRecord, Origin, Outcome, Search, SearchResult, search};
+pub use crate::consume::search::{disordered_partitions, mark_outcomes, parse_position};
 pub use crate::consume::sides::{Decoders, Side};
 pub use crate::error::ToolError;
 pub use crate::escapes::shell_word;

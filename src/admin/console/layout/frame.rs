@@ -1,6 +1,8 @@
 //! What surrounds every page: the navigation, the header and the title.
 
 use maud::{DOCTYPE, Markup, html};
+use model::acl::AclOperation;
+use tools::queries::Rights;
 use web::{Page, StatusCode};
 
 use super::direction::with_visible_controls;
@@ -19,7 +21,7 @@ const DATA: [Section; 6] = [
     ("Transactions", "/transactions", "M4 8h15l-4-4M20 16H5l4 4"),
     ("Replication", "/replication", "M9 9h11v11H9zM15 5V4H4v11h1"),
 ];
-/// The sections for users who may describe the cluster.
+/// The sections that need a right on the cluster.
 const CLUSTER: [Section; 8] = [
     ("Balance", "/balance", "M5 20V10M12 20V4M19 20v-7"),
     ("Controllers", "/controllers", "M7 7h10v10H7zM10 3v4M14 3v4M10 17v4M14 17v4M3 10h4M3 14h4M17 10h4M17 14h4"),
@@ -32,6 +34,16 @@ const CLUSTER: [Section; 8] = [
 ];
 const MIRRORS: Section = ("Mirrors", "/mirrors", "M12 3v18M8 7l-5 5 5 5zM16 7l5 5-5 5z");
 
+/// Returns the right on the cluster that the section at this address needs.
+pub fn needed_right(address: &str) -> Option<AclOperation> {
+    match address {
+        "/audit" => Some(AclOperation::Alter),
+        "/quotas" | "/rules" => Some(AclOperation::DescribeConfigs),
+        "/mirrors" | "/mirror" | "/controllers" | "/clients" | "/access" | "/users" => Some(AclOperation::Describe),
+        _ => None,
+    }
+}
+
 /// What the frame says about the cluster and the user.
 pub struct Header<'a> {
     pub cluster_id: &'a str,
@@ -42,7 +54,8 @@ pub struct Header<'a> {
     pub user: Option<&'a str>,
     /// False for Basic authentication, which has no logout.
     pub has_session: bool,
-    pub sees_cluster: bool,
+    /// What the user may do with the cluster.
+    pub rights: Rights,
     pub has_mirrors: bool,
     /// True if the node knows of no active controller. Its metadata may then be out of date.
     pub is_stale: bool,
@@ -61,7 +74,7 @@ impl<'a> Header<'a> {
             node_id,
             user: None,
             has_session: false,
-            sees_cluster: false,
+            rights: Rights::default(),
             has_mirrors,
             is_stale,
             missing,
@@ -71,9 +84,10 @@ impl<'a> Header<'a> {
 
 /// Returns a page with its frame.
 pub fn page(header: &Header<'_>, view: &View) -> Page {
+    let may_open = |(_, address, _): &&Section| needed_right(address).is_none_or(|right| header.rights.allow(right));
     let entries = |sections: &[Section]| {
         html! {
-            @for (name, address, icon) in sections {
+            @for (name, address, icon) in sections.iter().filter(may_open) {
                 a href=(address) aria-current=[(*name == view.section).then_some("page")] {
                     svg viewBox="0 0 24 24" aria-hidden="true" { path d=(icon) {} }
                     (name)
@@ -82,14 +96,17 @@ pub fn page(header: &Header<'_>, view: &View) -> Page {
         }
     };
     let body = html! {
+        a.skip.button href="#main" { "Skip to the content" }
         div.frame {
             (brand())
             (top(header))
             nav aria-label="Sections" {
                 (entries(&DATA))
-                @if header.sees_cluster { hr; @if header.has_mirrors { (entries(&[MIRRORS])) } (entries(&CLUSTER)) }
+                @if header.rights.allow(AclOperation::Describe) {
+                    hr; @if header.has_mirrors { (entries(&[MIRRORS])) } (entries(&CLUSTER))
+                }
             }
-            main #main data-refresh=[view.refresh] {
+            main #main tabindex="-1" data-refresh=[view.refresh] {
                 div.title {
                     div {
                         @if let Some((title, address)) = &view.parent { a.parent href=(address) { (title) } }
@@ -113,11 +130,11 @@ fn top(header: &Header<'_>) -> Markup {
             dl {
                 div { dt { "Cluster" } dd title=(header.cluster_id) { (header.name.unwrap_or(header.cluster_id)) } }
                 div { dt { "Node" } dd { (header.node_id) } }
-                div { dt { "Version" } dd { (env!("CARGO_PKG_VERSION")) } }
-                div.wide { dt { "Times" } dd { "UTC" } }
+                div.wide { dt { "Version" } dd { (env!("CARGO_PKG_VERSION")) } }
+                div { dt { "Times" } dd { "UTC" } }
             }
             div.user {
-                span #stale .badge.bad hidden { "not updating" }
+                span #stale .badge.bad role="status" hidden { "not updating" }
                 @match header.user { Some(user) => strong { (user) }, None => span.quiet { "No login" } }
                 @if header.has_session { form method="post" action="/logout" { button.small { "Log out" } } }
             }

@@ -75,8 +75,16 @@ impl<'a, T> Table<'a, T> {
         self
     }
 
+    /// In a stacked row, puts the last column's title before its cell. Numbers always get their title.
+    pub fn labelled(mut self) -> Self {
+        if let Some(heading) = self.frame.headings.last_mut() {
+            heading.is_labelled = true;
+        }
+        self
+    }
+
     /// On narrow screens, lets the cells of a row wrap, and hides the column titles. Use it when the cells are clear
-    /// without their titles.
+    /// without their titles, or are [`labelled`](Self::labelled).
     pub fn stacked(mut self) -> Self {
         self.frame.is_stacked = true;
         self
@@ -153,6 +161,12 @@ impl Frame<'_> {
         html! { div #listing { (self.render(&rows[shown.clone()], &head, cell)) (pager(request, &shown, count)) } }
     }
 
+    /// Returns the title that the cells of a column carry in a stacked row.
+    fn label(&self, heading: &Heading) -> Option<&'static str> {
+        let needs_label = self.is_stacked && (heading.is_number || heading.is_labelled);
+        if needs_label && !heading.title.is_empty() { Some(heading.title) } else { None }
+    }
+
     fn render(&self, rows: &[usize], head: &dyn Fn(&Heading) -> Markup, cell: OfCell<'_, Markup>) -> Markup {
         if rows.is_empty() {
             return empty(self.if_empty);
@@ -165,7 +179,7 @@ impl Frame<'_> {
                         @for row in rows {
                             tr {
                                 @for (column, heading) in self.headings.iter().enumerate() {
-                                    td class=[heading.class()] { (cell(*row, column)) }
+                                    td class=[heading.class()] data-label=[self.label(heading)] { (cell(*row, column)) }
                                 }
                             }
                         }
@@ -181,6 +195,7 @@ struct Heading {
     title: &'static str,
     is_number: bool,
     is_wide: bool,
+    is_labelled: bool,
     is_sortable: bool,
 }
 

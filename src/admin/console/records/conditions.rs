@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use decoding::Decoder;
 use maud::{Markup, html};
-use tools::queries::{Decoders, Filter, ToolError, is_internal};
+use tools::queries::{Decoders, Filter, Position, ToolError, is_internal, parse_position};
 use web::Request;
 
 use crate::layout::forms;
@@ -73,6 +73,20 @@ pub fn partitions(request: &Request, topic: &str) -> String {
         Some(partition) => format!("{topic}:{}", partition.replace(' ', "")),
         None => topic.to_owned(),
     }
+}
+
+/// Returns the limit in the field `name`, whose label is `label`. It takes the positions of `ottla consume`, and also
+/// offsets, ages and times as the pages print them.
+pub fn limit(request: &Request, name: &str, label: &str) -> Result<Option<Position>, ToolError> {
+    let text = request.parameter(name).unwrap_or_default().trim();
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let time = text.trim_start_matches('@').trim_end_matches(" UTC").trim_end_matches(" ago");
+    let time = if time.contains(':') { super::full_time(time) } else { time.to_owned() };
+    let position = parse_position(&text.replace(',', "")).or_else(|_| parse_position(&format!("@{time}")));
+    let advice = "it must be an age such as 2h, a time such as 2026-01-31 12:00, or an offset";
+    position.map(Some).map_err(|_| ToolError::Usage(format!("{label} {text}: {advice}")))
 }
 
 pub fn parsed<T: FromStr<Err: Display>>(request: &Request, name: &str) -> Result<Option<T>, ToolError> {

@@ -4,7 +4,7 @@
 
 use host::clock::monotonic;
 use maud::html;
-use tools::queries::{Decoders, Origin, Outcome, Position, Search, SearchResult};
+use tools::queries::{Origin, Outcome, Position, Search, SearchResult};
 use web::Request;
 
 use super::conditions;
@@ -27,9 +27,9 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<Content, Failure> {
         max_headers: super::MAX_COPIED_HEADERS,
         ..super::paged_search(visit, topic)?
     };
-    let (Origin::Position(until), false) = (&search.origin, search.is_forward) else {
+    if search.is_forward || matches!(search.origin, Origin::Cursor(_)) {
         return Err(Failure::invalid("an export ends before an offset or a time, not at a page of a search"));
-    };
+    }
     let (mut found, schemas) = super::run(visit, &search).await?;
     let count = |outcome| found.records.iter().filter(|record| record.outcome == outcome).count();
     let [aborted, pending, unchecked] = [Outcome::Aborted, Outcome::Pending, Outcome::Unknown].map(count);
@@ -43,6 +43,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<Content, Failure> {
     }
     let (parameters, bytes) = (layout::parameters(request, &[]), lines.iter().map(Vec::len).sum::<usize>());
     let needs_url = visit.console.registry.is_some() && schemas.values().any(Result::is_ok);
+    let disorder = super::disorder(visit, &search, &found).await;
     let back = link("/records", &parameters);
     let content = html! {
         p.body {
@@ -72,7 +73,8 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<Content, Failure> {
             }))
         }
         (super::undecoded(&found))
-        (command(request, topic, *until, search.decoders, needs_url).offer(visit))
+        (disorder)
+        (command(request, topic, &search, needs_url).offer(visit))
         footer.start {
             form action="/export" {
                 (forms::hidden(&parameters)) button.primary name="download" value="on" { "Download" }
@@ -99,8 +101,8 @@ fn lines(topic: &str, search: &Search, found: &SearchResult) -> Vec<Vec<u8>> {
     lines
 }
 
-fn command(request: &Request, topic: &str, until: Position, decoders: Decoders, needs_url: bool) -> Command {
-    let until = match until {
+fn command(request: &Request, topic: &str, search: &Search, needs_url: bool) -> Command {
+    let word = |position: Position| match position {
         Position::Earliest => "earliest".to_owned(),
         Position::Offset(offset) => offset.to_string(),
         Position::BeforeEnd(count) => format!("-{count}"),
@@ -108,13 +110,17 @@ fn command(request: &Request, topic: &str, until: Position, decoders: Decoders, 
         Position::Ago(ms) => format!("@{ms}ms"),
         Position::Latest => "latest".to_owned(),
     };
-    let mut command = Command::new(["consume"]).flag("from-beginning").option("until", &until).flag("json");
+    let mut command = match search.from {
+        Position::Earliest => Command::new(["consume"]).flag("from-beginning"),
+        from => Command::new(["consume"]).option("from", &word(from)),
+    };
+    command = command.option("until", &word(search.before)).flag("json");
     for name in conditions::FILTERS {
         if let Some(value) = request.parameter(name) {
             command = command.option(name, value);
         }
     }
-    for (name, decoder) in conditions::chosen(decoders) {
+    for (name, decoder) in conditions::chosen(search.decoders) {
         command = command.option(name, decoder);
     }
     if needs_url {

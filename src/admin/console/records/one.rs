@@ -68,11 +68,14 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
         }
         (cards(topic, &record, decoders, &schemas))
     };
-    let badges = html! { (super::outcome(record.outcome)) span.quiet { (format::exact_time(record.timestamp_ms)) } };
+    let badges = html! { (super::outcome(&record)) span.quiet { (format::exact_time(record.timestamp_ms)) " UTC" } };
     let actions = layout::button("Send again…", &place.link("/resend", decoders));
     let view =
         View { badges, actions, ..View::new(format!("Partition {partition}, offset {offset}"), "Topics", content) };
-    let list = link("/records", &[vec![("topic", topic)], conditions::chosen(decoders)].concat());
+    let list = match request.parameter("back") {
+        Some(search) => format!("/records?{search}"),
+        None => link("/records", &[vec![("topic", topic)], conditions::chosen(decoders)].concat()),
+    };
     Ok(view.under(&format!("Records of {topic}"), list))
 }
 

@@ -29,7 +29,7 @@ async fn paging_in_either_direction_shows_each_match_once_whatever_the_timestamp
         }
         append(&mut cluster, "orders", partition, batch.build().unwrap(), None).await;
     }
-    for (direction, from, text) in [("before", "latest", "v"), ("after", "earliest", "v"), ("before", "latest", "")] {
+    for (direction, from, text) in [("older", "latest", "v"), ("newer", "earliest", "v"), ("older", "latest", "")] {
         let first = request("/records", &[("topic", "orders"), ("text", text), (direction, from)], None);
         let (mut next, mut seen) = (Some(first.parameters.clone()), Vec::new());
         while let Some(parameters) = next {
@@ -88,12 +88,14 @@ async fn the_suggested_times_are_taken_and_mistakes_are_no_server_errors() {
     let (_dir, running, console) = start(&[]).await;
     write(&mut connect(&console).await, "orders", &[("1", "v1")]).await;
     let (_, page) = get(&console, request("/records", &[("topic", "orders")], None)).await;
-    let hint = page.split('"').find(|it| it.contains("@2h")).unwrap().split(',').next().unwrap();
+    let hint = page.split('"').find(|it| it.contains("2h or")).unwrap().split(',').next().unwrap();
     let cases = [
         ("before", hint, StatusCode::OK),
         ("before", "@2h", StatusCode::OK),
         ("before", "@2026-01-31T12:00", StatusCode::OK),
         ("before", "2026-01-31 12:00:00.123", StatusCode::OK),
+        ("from", "1h", StatusCode::OK),
+        ("from", "1,234", StatusCode::OK),
         ("before", "soon", StatusCode::BAD_REQUEST),
         ("partition", "x", StatusCode::BAD_REQUEST),
         ("partition", "9", StatusCode::NOT_FOUND),
@@ -105,5 +107,65 @@ async fn the_suggested_times_are_taken_and_mistakes_are_no_server_errors() {
     for path in ["/topic", "/group"] {
         assert_eq!(get(&console, request(path, &[("name", "absent")], None)).await.0, StatusCode::NOT_FOUND);
     }
+    running.stop().await.unwrap();
+}
+
+/// Writes records with these values and ages to a partition of `orders`.
+async fn write_aged(cluster: &mut Cluster, partition: i32, records: impl Iterator<Item = (String, i64)>) {
+    let now = host::clock::now().0;
+    let mut batch = BatchBuilder::new(BatchSettings::default());
+    for (value, age_ms) in records {
+        batch.append(None, Some(value.as_bytes()), &[], Timestamp(now - age_ms));
+    }
+    append(cluster, "orders", partition, batch.build().unwrap(), None).await;
+}
+
+const DAY: i64 = 86_400_000;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_page_is_not_filled_with_old_matches_while_another_partition_has_newer_ones() {
+    let (_dir, running, console) = start(&[]).await;
+    let cluster = &mut connect(&console).await;
+    tools::queries::run(connect(&console).await, &["topic", "create", "orders", "--partitions=2"].map(String::from))
+        .await
+        .unwrap();
+    write_aged(cluster, 1, (0..60).map(|number| (format!("v{number}"), 3 * DAY - number))).await;
+    let today = |number: i64| if number % 100 == 0 { format!("v{}", 100 + number) } else { "other".to_owned() };
+    write_aged(cluster, 0, (0..5_000).map(|number| (today(number), 5_000 - number))).await;
+    let (_, page) = get(&console, request("/records", &[("topic", "orders"), ("text", "v")], None)).await;
+    assert_eq!(values(&page), Vec::from_iter((1..=50).rev().map(|number| number * 100)));
+    assert!(!page.contains("out of order"), "{page}");
+    let last_hour = exported(&console, &[("topic", "orders"), ("text", "v"), ("from", "1h")]).await;
+    assert_eq!(last_hour.len(), 50);
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn timestamps_out_of_order_are_found_or_announced() {
+    let (_dir, running, console) = start(&[]).await;
+    let cluster = &mut connect(&console).await;
+    write(cluster, "orders", &[("1", "v0")]).await;
+    write_aged(cluster, 0, (1..=100).map(|number| (format!("v{number}"), DAY))).await;
+    let open = async |parameters: &[(&str, &str)]| {
+        get(&console, request("/records", &[parameters, &[("topic", "orders")]].concat(), None)).await.1
+    };
+    assert!(open(&[]).await.contains("Timestamps are out of order in 1 partition"));
+    assert_eq!(values(&open(&[("from", "1h")]).await), [0]);
+
+    // The limit holds on the next pages too, which would otherwise end with today's record.
+    let older = async |page: &str| {
+        let next = query_with(page, "&amp;older=").unwrap();
+        open(&Vec::from_iter(next.iter().map(|(name, value)| (name.as_str(), value.as_str())))).await
+    };
+    let page = open(&[("before", "@2h")]).await;
+    assert_eq!(values(&page), Vec::from_iter((51..=100).rev()));
+    let page = older(&page).await;
+    assert_eq!(values(&page), Vec::from_iter((1..=50).rev()));
+    let page = older(&page).await;
+    assert!(page.contains("value=\"@2h\"") && page.contains("0 records of 1 read"), "{page}");
+
+    write_aged(cluster, 0, (0..20_000).map(|_| (String::new(), 0))).await;
+    assert!(open(&[("before", "@2h")]).await.contains("20,101 later offsets were not searched"));
+    assert_eq!(values(&open(&[("before", "@2h"), ("older", "latest")]).await).len(), 50);
     running.stop().await.unwrap();
 }

@@ -1,8 +1,9 @@
 //! Searches a topic for records, one page at a time, towards older or newer records.
 //!
 //! The boundaries between pages are offsets, because timestamps may be in any order. A page has all matches in one
-//! range of offsets from each partition, and a [`Cursor`] says where each range ends. Timestamps only decide how the
-//! partitions are interleaved.
+//! range of offsets from each partition, and a [`Cursor`] says where each range ends. Timestamps decide how the
+//! partitions are interleaved, and so how far each range reaches: a full page is not finished while another partition
+//! may have a newer match.
 
 mod cursor;
 mod matches;
@@ -10,6 +11,7 @@ mod outcomes;
 mod sieve;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -18,19 +20,20 @@ use client::cluster::Cluster;
 use client::consumer::{ConsumedRecord, Fetcher, Position};
 use client::leaders::{self, EARLIEST, LATEST};
 use decoding::{Detail, SchemaRegistry, Stored};
-use host::clock::monotonic;
+use host::clock::{monotonic, now};
 use model::TopicPartition;
 use model::batch::Header;
 use sorting::Collect as _;
 
 use super::filter::Filter;
 use super::format::JsonRecord;
+pub use super::position::parse as parse_position;
 use super::sides::{Decoders, Side};
 use crate::error::ToolError;
 use crate::selection::{self, TopicPartitions};
 pub use cursor::{Cursor, Origin};
 use matches::Matches;
-pub use outcomes::Outcome;
+pub use outcomes::{Outcome, mark as mark_outcomes};
 use sieve::Sieve;
 pub use sieve::Tally;
 
@@ -41,6 +44,11 @@ const MAX_DECODED_BYTES: usize = 4 << 20;
 /// A search reads in rounds. Each round covers a range of offsets in each partition, called a *window*. The first
 /// window has at most this many offsets.
 const FIRST_WINDOW: usize = 50;
+/// Brokers can look up the first record at or after a time, but not the last one before it. So only reading all later
+/// offsets proves that none of them has an older timestamp. A search does that if there are at most this many.
+const MAX_LATER_OFFSETS: i64 = 20_000;
+/// Producers' clocks and batches disorder timestamps a little. Only more than this is worth a warning.
+const DISORDER_MS: i64 = 60_000;
 
 /// An offset for each partition.
 type Offsets = BTreeMap<TopicPartition, i64>;
@@ -56,6 +64,10 @@ pub struct Search {
     pub is_forward: bool,
     /// Records before this cursor are left out.
     pub since: Cursor,
+    /// Records before this offset, or older than this time, are left out.
+    pub from: Position,
+    /// Records from this offset or time on are left out.
+    pub before: Position,
     /// The conditions.
     pub filter: Filter,
     /// How the conditions read keys and values.
@@ -89,6 +101,9 @@ pub struct SearchResult {
     pub is_timed_out: bool,
     /// The partitions that could not be searched.
     pub unavailable: Vec<i32>,
+    /// The number of offsets that were passed over because the search started at a time. Records among them are missed
+    /// if they are older than that time. A search from [`Position::Latest`] reads them.
+    pub passed_over: i64,
 }
 
 /// A record that matches a search.
@@ -146,6 +161,8 @@ struct Bounds {
     starts: Offsets,
     origins: Offsets,
     ends: Offsets,
+    /// See [`SearchResult::passed_over`].
+    passed_over: i64,
 }
 
 /// Searches a topic until enough records match. Each round reads a range of offsets that is twice as large as the one
@@ -162,12 +179,14 @@ pub async fn search<T>(
     turn: impl Future<Output = Result<T, ToolError>>,
 ) -> Result<SearchResult, ToolError> {
     let selected = selection::select(&mut cluster, std::slice::from_ref(&search.partitions)).await?;
-    let Bounds { starts, origins, ends } = bounds(&mut cluster, search, &selected).await?;
+    let times = search.times();
+    let Bounds { starts, origins, ends, passed_over } = bounds(&mut cluster, search, &selected).await?;
     let _turn = turn.await?;
     // Do not let the fetcher give up on a partition that does not respond, because the search would then take that
     // partition for read. The search's deadline limits the wait.
     cluster.require_complete_results();
-    let limits = if search.is_forward { &ends } else { &starts };
+    // How far each partition may have to be read.
+    let mut limits = if search.is_forward { ends.clone() } else { starts.clone() };
     let mut sieve = Sieve::new(search);
     // Start with a small range of offsets (the window), so that even a slow search completes at least one range before
     // it times out. Only complete ranges count as progress, so otherwise the next page would start at the same offsets
@@ -175,10 +194,10 @@ pub async fn search<T>(
     let mut window = search.limit.min(FIRST_WINDOW) as i64;
     let deadline = monotonic().plus(search.timeout);
     let mut matches = Matches::new(search.limit, search.is_forward);
-    let mut found = SearchResult::default();
+    let mut found = SearchResult { passed_over, ..SearchResult::default() };
     // Each partition has been read completely from its origin to this offset.
     let mut reached = origins.clone();
-    while !found.is_timed_out && reached != *limits {
+    while !found.is_timed_out && reached != limits {
         let step = |((partition, at), limit): ((&TopicPartition, &i64), &i64)| {
             (partition.clone(), (*limit).clamp(at.saturating_sub(window), at.saturating_add(window)))
         };
@@ -190,6 +209,11 @@ pub async fn search<T>(
             // Check the deadline here too: decoding one response may take longer than the whole search is allowed.
             if sieve.tally.records.is_multiple_of(16) && monotonic() >= deadline {
                 cut_short.insert(record.partition);
+                return;
+            }
+            matches.note_read(record.partition, record.offset, record.timestamp);
+            if !times.contains(&record.timestamp) {
+                sieve.tally.records += 1;
             } else if sieve.passes(&record.record) && matches.may_take(record.partition, record.offset) {
                 matches.add(search.copy(&record));
             }
@@ -213,8 +237,10 @@ pub async fn search<T>(
         found.is_timed_out = !cut_short.is_empty();
         next.extend(reached.into_iter().filter(|(read, _)| cut_short.contains(&read.partition.0)));
         (reached, window) = (next, window.saturating_mul(2));
-        if matches.is_full() {
-            break;
+        for (partition, offset) in &reached {
+            if matches.is_done_with(partition.partition.0) {
+                limits.insert(partition.clone(), *offset);
+            }
         }
     }
     found.searched = sieve.tally;
@@ -252,19 +278,71 @@ async fn bounds(
     selected: &BTreeSet<TopicPartition>,
 ) -> Result<Bounds, ToolError> {
     let mut starts = offsets(cluster, selected, EARLIEST).await?;
-    let ends = offsets(cluster, &starts.keys().cloned().collect_set(), LATEST).await?;
+    let mut ends = offsets(cluster, &starts.keys().cloned().collect_set(), LATEST).await?;
+    let available: BTreeSet<TopicPartition> = ends.keys().cloned().collect_set();
+    if search.from != Position::Earliest {
+        // A time is safe as a lower limit: all records before the offset that it resolves to are older.
+        starts = search.from.resolve(cluster, &available, false).await?;
+    }
+    if search.before != Position::Latest && timestamp(search.before).is_none() {
+        ends = search.before.resolve(cluster, &available, false).await?;
+    }
     starts.retain(|partition, _| ends.contains_key(partition));
+    ends.retain(|partition, _| starts.contains_key(partition));
     let mut origins = match &search.origin {
         Origin::Position(Position::Latest) => ends.clone(),
         Origin::Position(position) => position.resolve(cluster, &ends.keys().cloned().collect_set(), false).await?,
         Origin::Cursor(cursor) => ends.keys().map(|it| (it.clone(), cursor.offset(it.partition.0))).collect_map(),
     };
+    let mut later = 0;
     for ((partition, start), end) in starts.iter_mut().zip(ends.values()) {
         *start = search.since.offset(partition.partition.0).max(*start).min(*end);
         let origin = origins.entry(partition.clone()).or_insert(*end);
         *origin = (*origin).clamp(*start, *end);
+        later += end - *origin;
     }
-    Ok(Bounds { starts, origins, ends })
+    let starts_at_time = matches!(search.origin, Origin::Position(position) if timestamp(position).is_some());
+    let mut passed_over = 0;
+    if starts_at_time && !search.is_forward {
+        if later <= MAX_LATER_OFFSETS {
+            origins = ends.clone();
+        } else {
+            passed_over = later;
+        }
+    }
+    Ok(Bounds { starts, origins, ends, passed_over })
+}
+
+/// Returns the time that a position names; `None` if it names an offset.
+fn timestamp(position: Position) -> Option<i64> {
+    match position {
+        Position::Time(ms) => Some(ms),
+        Position::Ago(ms) => Some(now().0.saturating_sub(ms)),
+        _ => None,
+    }
+}
+
+/// Returns the partitions that have a record before this page which is clearly newer than the page's oldest one. That
+/// happens if old records were loaded after new ones. The record need not match the filter.
+///
+/// # Errors
+/// The metadata cannot be read.
+pub async fn disordered_partitions(
+    cluster: &mut Cluster,
+    search: &Search,
+    found: &SearchResult,
+) -> Result<Vec<i32>, ToolError> {
+    let oldest = found.records.iter().map(|record| record.timestamp_ms).min();
+    let (Some(older), Some(oldest)) = (&found.older, oldest) else { return Ok(Vec::new()) };
+    let time = oldest.saturating_add(DISORDER_MS);
+    if !search.times().contains(&time) {
+        return Ok(Vec::new());
+    }
+    let mut selected = selection::select(cluster, std::slice::from_ref(&search.partitions)).await?;
+    selected.retain(|it| !found.unavailable.contains(&it.partition.0));
+    let mut firsts = offsets(cluster, &selected, time).await?;
+    firsts.retain(|it, first| (0..older.offset(it.partition.0)).contains(first));
+    Ok(firsts.keys().map(|it| it.partition.0).collect())
 }
 
 async fn offsets(
@@ -278,6 +356,11 @@ async fn offsets(
 }
 
 impl Search {
+    /// Returns the timestamps that a match may have.
+    fn times(&self) -> Range<i64> {
+        timestamp(self.from).unwrap_or(i64::MIN)..timestamp(self.before).unwrap_or(i64::MAX)
+    }
+
     /// Returns the origin of a partition whose offsets are unknown.
     fn place_of(&self, partition: i32, if_unknown: i64) -> i64 {
         match &self.origin {

@@ -23,6 +23,8 @@ pub struct Matches {
     /// For each partition, the position of the first match that did not fit on the page. That match and those beyond it
     /// are left for the next page. A position is an offset multiplied by `sign`.
     dropped: BTreeMap<i32, i64>,
+    /// For each partition, the position and the timestamp of the furthest record that was read, match or not.
+    edges: BTreeMap<i32, (i64, i64)>,
 }
 
 impl Matches {
@@ -34,11 +36,30 @@ impl Matches {
             count: 0,
             bytes: 0,
             dropped: BTreeMap::new(),
+            edges: BTreeMap::new(),
         }
     }
 
-    pub fn is_full(&self) -> bool {
+    fn is_full(&self) -> bool {
         self.count >= self.limit || !self.dropped.is_empty()
+    }
+
+    /// Notes how far a partition has been read.
+    pub fn note_read(&mut self, partition: i32, offset: i64, timestamp_ms: i64) {
+        let read = (offset * self.sign, timestamp_ms);
+        let edge = self.edges.entry(partition).or_insert(read);
+        *edge = read.max(*edge);
+    }
+
+    /// Returns true if reading more of a partition would not change the page. For example, a page is full with
+    /// yesterday's matches from partition 1, but partition 0 has been read back only to this morning. Then we are not
+    /// done with partition 0, because its next matches would take the place of yesterday's.
+    pub fn is_done_with(&self, partition: i32) -> bool {
+        if self.dropped.contains_key(&partition) {
+            return true;
+        }
+        let (Some((_, edge_ms)), Some(furthest)) = (self.edges.get(&partition), self.furthest()) else { return false };
+        self.is_full() && edge_ms.saturating_mul(self.sign) >= furthest.timestamp_ms.saturating_mul(self.sign)
     }
 
     /// Returns false if a match between this one and the origin was dropped.
@@ -58,11 +79,14 @@ impl Matches {
         }
     }
 
-    /// Looks at the last match of each partition, and drops the one whose timestamp is furthest from the origin.
-    fn drop_furthest(&mut self) {
+    /// Looks at the last match of each partition, and returns the one whose timestamp is furthest from the origin.
+    fn furthest(&self) -> Option<&FoundRecord> {
         let lasts = self.kept.values().filter_map(|records| records.values().next_back());
-        let furthest = lasts.max_by_key(|it| (it.timestamp_ms.saturating_mul(self.sign), it.offset * self.sign));
-        if let Some((partition, distance)) = furthest.map(|it| (it.partition, it.offset * self.sign)) {
+        lasts.max_by_key(|it| (it.timestamp_ms.saturating_mul(self.sign), it.offset * self.sign))
+    }
+
+    fn drop_furthest(&mut self) {
+        if let Some((partition, distance)) = self.furthest().map(|it| (it.partition, it.offset * self.sign)) {
             self.dropped.insert(partition, distance);
             self.remove_from(partition, distance);
         }
