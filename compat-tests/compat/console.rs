@@ -1,6 +1,8 @@
 //! Drives the web console in a browser, as an administrator and as a consumer, and opens every page while a node is
 //! frozen. The long form also opens them with 10,000 partitions and 2,000 groups. `clients/node/console.mjs` has the tasks.
 
+mod pages;
+
 use std::fmt::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -29,10 +31,12 @@ const GROUP: &str = "billing";
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub fn entries() -> Vec<Entry> {
-    vec![
+    let mut entries = vec![
         Entry::isolated("console", run).tier(Tier::Ci).needs(&[Need::Node, Need::Chromium, Need::Kcat]),
         Entry::isolated("console with a frozen node", frozen).tier(Tier::Slice).needs(&[Need::Node, Need::Chromium]),
-    ]
+    ];
+    entries.extend(pages::entries());
+    entries
 }
 
 /// Returns the layout of a cluster whose console needs a login. Clients of the first listener may do everything.
@@ -111,7 +115,13 @@ fn create_groups(brokers: &str, topic: &str) -> Result<()> {
 
 /// Runs a part of the browser script, and returns the timings that it prints.
 fn browse(harness: &Harness, console: &str, part: &str) -> Result<String> {
+    browse_with(harness, console, part, &[])
+}
+
+/// Does the same as [`browse`], with these environment variables.
+fn browse_with(harness: &Harness, console: &str, part: &str, variables: &[(&str, String)]) -> Result<String> {
     let mut browser = Installed::Node("console").command()?;
+    browser.envs(variables.iter().cloned());
     let limit = harness.allow(std::time::Duration::from_secs(5)).as_millis().to_string();
     browser.arg(format!("http://{console}")).arg(part).arg(limit).args(std::env::var_os("OTTLA_SCREENSHOTS"));
     let output = browser.output()?;

@@ -1,6 +1,7 @@
 //! The serializers of three clients use the schema registry, over TLS and with a login. Each writes records in every
 //! format, and reads those of all three. `clients/README.md` describes the programs.
 
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -11,10 +12,10 @@ use super::harness::Harness;
 use super::{Entry, Tier};
 use crate::kit::process::Process;
 use crate::kit::secure::{Login, SecureNode};
-use crate::kit::{Kind, Layout, paths, port, programs};
+use crate::kit::{Broker, Kind, Layout, paths, port, programs};
 
 /// Python comes first, because it compiles the Protobuf files for Node.
-const CLIENTS: [(&str, Installed); 3] = [
+pub const CLIENTS: [(&str, Installed); 3] = [
     ("python", Installed::Python("serializers")),
     ("node", Installed::Node("serializers")),
     ("go", Installed::Go("serializers")),
@@ -32,16 +33,22 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     if harness.options.against == Kind::Kafka {
         return Ok("Apache Kafka has no schema registry".to_owned());
     }
-    let (folder, port) = (harness.folder(name)?, port::free()?);
-    let layout = Layout::default()
+    exchange(&harness.folder(name)?, Layout::default(), &CLIENTS)?.stop()?;
+    Ok(String::new())
+}
+
+/// Starts a node on which `clients` write records, and read each other's. Returns the node, which still runs.
+pub fn exchange(folder: &Path, layout: Layout, clients: &[(&str, Installed)]) -> Result<Broker> {
+    let port = port::free()?;
+    let layout = layout
         .with("ottla.schema.registry.listener", &port.to_string())
         .with("ottla.schema.registry.security", "SECURE");
-    let secure = SecureNode::new(&folder, layout, Login::Password)?;
+    let secure = SecureNode::new(folder, layout, Login::Password)?;
     let broker = secure.node.start(Kind::Ottla)?;
     let (address, url) = (broker.node().address(), format!("https://localhost:{port}"));
     let step = |client: &str, program: Installed, step: &str, writers: &[&str]| -> Result<()> {
         let mut command = program.command()?;
-        command.args([&address, &url, step]).args(writers).current_dir(&folder);
+        command.args([&address, &url, step]).args(writers).current_dir(folder);
         command.env("OTTLA_CERTIFICATES", &secure.certificates);
         command.env("OTTLA_SCHEMAS", paths::checkout()?.join("compat-tests/clients/schemas"));
         let process = Process::start(command, &folder.join(format!("{client}-{step}.log")))?;
@@ -49,16 +56,16 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
         ensure!(has_passed, "the {client} program fails to {step}:\n{}", process.log_tail());
         Ok(())
     };
-    for (client, program) in CLIENTS {
+    for &(client, program) in clients {
         for format in FORMATS {
             let topic = format!("{client}-{format}");
             programs::ottla(&["topic", "create", &topic, "--partitions", "1", "-b", &address], b"")?.ok()?;
         }
         step(client, program, "write", &[client])?;
     }
-    for (client, program) in CLIENTS {
-        step(client, program, "read", &CLIENTS.map(|(writer, _)| writer))?;
+    let writers = Vec::from_iter(clients.iter().map(|(writer, _)| *writer));
+    for &(client, program) in clients {
+        step(client, program, "read", &writers)?;
     }
-    broker.stop()?;
-    Ok(String::new())
+    Ok(broker)
 }

@@ -3,10 +3,11 @@
 // Arguments: the address of the console, `work`, `wide` or `frozen`, a page's time limit in ms, and a folder for screenshots or nothing.
 // `compat/console.rs` prepares the cluster:
 // a topic `orders` with a million records, a hanging transaction on `payments`, a group `billing` that lost a member,
-// a topic `skewed` on one broker, and the super user `admin`.
+// a topic `skewed` on one broker, and the super user `admin`. `console-pages.mjs` has more parts.
 
 import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
+import * as pages from './console-pages.mjs'
 import { modules, TIMEOUT } from './contract.mjs'
 
 const { chromium } = createRequire(modules)('playwright-core')
@@ -370,8 +371,12 @@ async function openWidePages () {
 }
 
 try {
-  await logIn('admin')
-  if (part === 'wide') {
+  const user = process.env.OTTLA_USER ?? 'admin'
+  if (user) await logIn(user)
+  if (part in pages) {
+    const expectFailedRequests = () => page.removeAllListeners('console')
+    await pages[part]({ page, context, open, expect, click, fill, shows, column, waitOn, logIn, picture, expectFailedRequests })
+  } else if (part === 'wide') {
     await openWidePages()
   } else if (part === 'frozen') {
     await openPagesOfATroubledCluster()
