@@ -37,7 +37,8 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<Content, Failure> {
     let lines = lines(topic, &search, &found);
     let is_cut = found.older.is_some() || lines.len() < found.records.len();
     if request.parameter("download").is_some() {
-        let is_partial = is_cut || pending > 0 || unchecked > 0 || !found.unavailable.is_empty();
+        let has_unread = found.passed_over > 0 || !found.unavailable.is_empty();
+        let is_partial = is_cut || pending > 0 || unchecked > 0 || has_unread;
         let suffix = if is_partial { "-partial" } else { "" };
         return Ok(Content::File { name: format!("{topic}{suffix}.jsonl"), body: lines.concat().into() });
     }
@@ -74,6 +75,11 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<Content, Failure> {
         }
         (super::undecoded(&found))
         (disorder)
+        @if matches!(search.before, Position::Time(_) | Position::Ago(_)) {
+            p.body.quiet {
+                "The command ends each partition at its first record from that time on, even if older ones follow."
+            }
+        }
         (command(request, topic, &search, needs_url).offer(visit))
         footer.start {
             form action="/export" {
