@@ -19,6 +19,19 @@ tests:
           - {labels: '{alertname="BrokerMissing", namespace="a", broker="3"}', value: 1}
           - {labels: '{alertname="VoterMissing", namespace="a", voter="4"}', value: 1}
 
+  - name: of two groups that are an hour behind, only one has members
+    interval: 1m
+    input_series:
+      - {series: 'ottla_consumergroup_lag_seconds{instance="1", consumergroup="slow", topic="t"}', values: 3600+0x10}
+      - {series: 'kafka_consumergroup_members{instance="1", consumergroup="slow"}', values: 2+0x10}
+      - {series: 'ottla_consumergroup_lag_seconds{instance="1", consumergroup="stopped", topic="t"}', values: 3600+0x10}
+      - {series: 'kafka_consumergroup_members{instance="1", consumergroup="stopped"}', values: 0+0x10}
+    promql_expr_test:
+      - expr: group by (consumergroup) (ALERTS{alertstate="firing", alertname="GroupIsBehind"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{consumergroup="slow"}', value: 1}
+
   - name: a node is unregistered within ten minutes
     interval: 30s
     input_series:

@@ -232,6 +232,13 @@ groups:
         annotations:
           runbook: docs/monitoring/runbooks.md#growinglag
           summary: "{{ $labels.consumergroup }} falls behind on {{ $labels.topic }}: {{ $value }} records"
+      - alert: GroupIsBehind
+        expr: ottla_consumergroup_lag_seconds > 900 and ignoring (topic) kafka_consumergroup_members > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/monitoring/runbooks.md#groupisbehind
+          summary: "{{ $labels.consumergroup }} is {{ $value | humanizeDuration }} behind on {{ $labels.topic }}"
       - alert: ConsumerIsStuck
         expr: ottla_consumergroup_warning{kind="stalled"} > 0
         labels: {severity: warning}

@@ -152,6 +152,8 @@ pub enum Effect {
     ChangeShareState(share::StateChange),
     /// Log that these idle groups have lost offsets, because the budget for kept offsets is used up.
     ReportOverBudget(Vec<GroupId>),
+    /// Log that a commit of this group was refused, because its records do not fit in one batch.
+    ReportLargeCommit(GroupId),
 }
 
 /// The records and effects of the event that is being handled.

@@ -3,20 +3,22 @@
 //! In each round, the broker observes its groups and sends the [`Watch::questions`] to the partition leaders. It then
 //! passes the observations and the answers to [`Watch::update`]. A partition whose leader gives no answer raises no
 //! warning. `offsets.rs` checks the progress of a group, `rhythm.rs` learns how often it commits, and `rebalances.rs`
-//! checks its members.
+//! checks its members. `time_lag.rs` estimates how far each group is behind in time, from the histories of `arrivals.rs`.
 
+mod arrivals;
 mod offsets;
 mod rebalances;
 mod rhythm;
 #[cfg(test)]
 mod tests;
+mod time_lag;
 mod usage;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{Offset, Timestamp, TopicPartition};
 use sorting::{Collect as _, Order as _};
-use wire::own_fields::UnreadAnswer;
+use wire::own_fields::{TopicTimeLag, UnreadAnswer};
 
 use crate::{Client, GroupId, ObservedGroup};
 
@@ -25,6 +27,7 @@ use crate::{Client, GroupId, ObservedGroup};
 pub struct Watch {
     groups: BTreeMap<GroupId, Watched>,
     last_round: Option<Timestamp>,
+    time_lags: time_lag::TimeLags,
 }
 
 #[derive(Debug, Default)]
@@ -61,6 +64,16 @@ pub struct Round<'a> {
     pub now: Timestamp,
     /// `ottla.group.stall.ms`.
     pub stall_ms: i64,
+}
+
+/// The result of a round.
+#[derive(Debug, Default)]
+pub struct Outcome {
+    /// At most one finding of each kind for each group. They are sorted by severity, except that those of abandoned
+    /// groups come last.
+    pub findings: Vec<Finding>,
+    /// How far each group is behind in each topic.
+    pub time_lags: Vec<TopicTimeLag>,
 }
 
 /// The reason why a group needs attention. The most serious reason comes first.
@@ -137,16 +150,21 @@ impl Watch {
         questions
     }
 
-    /// Evaluates a round, and returns at most one finding of each kind for each group. The findings are sorted by
-    /// severity, except that those of abandoned groups come last.
-    pub fn update(&mut self, round: &Round<'_>) -> Vec<Finding> {
+    /// Evaluates a round.
+    pub fn update(&mut self, round: &Round<'_>) -> Outcome {
         let elapsed_ms = self.last_round.replace(round.uptime).map_or(0, |last| round.uptime.ms_since(last));
         let afterwards = round.groups_afterwards.iter().map(|group| (&group.id, group)).collect_map();
         let mut known = std::mem::take(&mut self.groups);
         let mut findings = Vec::new();
         for group in round.groups {
             let mut watched = known.remove(&group.id).unwrap_or_default();
-            let of_offsets = watched.progress.update(group, afterwards.get(&group.id).copied(), round, elapsed_ms);
+            let of_offsets = watched.progress.update(
+                group,
+                afterwards.get(&group.id).copied(),
+                round,
+                elapsed_ms,
+                &mut self.time_lags,
+            );
             let has_worked = watched.usage.update(group, round.uptime);
             let is_abandoned = watched.usage.looks_abandoned(round.uptime, round.stall_ms)
                 && !watched.progress.is_stalled(round.stall_ms);
@@ -159,6 +177,6 @@ impl Watch {
             self.groups.insert(group.id.clone(), watched);
         }
         findings.order_by(|a, b| (a.is_abandoned, a.kind, &a.group).cmp(&(b.is_abandoned, b.kind, &b.group)));
-        findings
+        Outcome { findings, time_lags: self.time_lags.finish_round() }
     }
 }

@@ -422,6 +422,8 @@ metrics! {
     Gauge GROUP_OFFSET_SUM "kafka_consumergroup_current_offset_sum" "Sum of the group's committed offsets of a topic.";
     Gauge GROUP_LAG "kafka_consumergroup_lag" "Distance from the committed offset to the end of the partition.";
     Gauge GROUP_LAG_SUM "kafka_consumergroup_lag_sum" "Sum of the group's lag in a topic.";
+    Gauge GROUP_LAG_SECONDS "ottla_consumergroup_lag_seconds"
+        "How long the group's oldest unread record in a topic has waited. An estimate; too low after a change of coordinator.";
     Gauge GROUPS_OMITTED "ottla_consumergroups_omitted"
         "Groups whose offsets and lag are not reported, because the metrics page would be too large.";
     Gauge GROUP_WARNING "ottla_consumergroup_warning"

@@ -1,5 +1,5 @@
 //! Watches the groups that this broker coordinates, and warns of those that are stuck or lose unread records. The
-//! warnings appear in `ottla cluster health`, the console and the metrics.
+//! warnings appear in `ottla cluster health`, the console and the metrics. So do its estimates of their lag in time.
 //!
 //! [`groups::watch`] makes the decisions. This module periodically gives it the state of the group coordinators, and
 //! asks the partition leaders which records follow each committed offset. `leader.rs` answers those queries. The
@@ -14,7 +14,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use client::{Address, Pool};
 use coordinator_runtime::coordinator_result;
-use groups::watch::{Finding, Kind, Question, Round, Watch};
+use groups::watch::{Finding, Kind, Outcome, Question, Round, Watch};
 use groups::{FindOwner, LogStarts, ObserveGroups, ObservedGroup, OverduePartitions};
 use host::task::{JoinSet, Worker};
 use kafka_protocol::messages::DescribeClusterRequest;
@@ -24,7 +24,10 @@ use model::{NodeId, Offset, Timestamp, TopicName};
 use replicas::ReplicaManager;
 use requests::Authorization;
 use sorting::Collect as _;
-use wire::own_fields::{self, GroupWarning, GroupWarnings, UnreadAnswer, UnreadPosition, UnreadQuery, UnreadReport};
+use wire::own_fields::{
+    self, GroupWarning, GroupWarnings, TimeLagQuery, TimeLagReport, TopicTimeLag, UnreadAnswer, UnreadPosition,
+    UnreadQuery, UnreadReport,
+};
 
 use crate::groups::GroupCoordinators;
 use crate::peers::Connector;
@@ -51,12 +54,20 @@ pub struct GroupWatch {
     pool: Arc<Pool>,
     pub leader: Leader,
     latest: ArcSwap<GroupWarnings>,
+    time_lags: ArcSwap<Vec<TopicTimeLag>>,
 }
 
 impl GroupWatch {
     pub fn new(replicas: Arc<ReplicaManager>, groups: Arc<GroupCoordinators>, connector: &Connector) -> Self {
         let pool = Arc::new(connector.pool("group-watch"));
-        Self { leader: Leader::new(replicas.clone()), replicas, groups, pool, latest: ArcSwap::default() }
+        Self {
+            leader: Leader::new(replicas.clone()),
+            replicas,
+            groups,
+            pool,
+            latest: ArcSwap::default(),
+            time_lags: ArcSwap::default(),
+        }
     }
 
     /// Returns the warnings of the latest round.
@@ -75,6 +86,24 @@ impl GroupWatch {
             visible.omitted = 0;
         }
         visible
+    }
+
+    /// Returns how far the groups were behind in the latest round.
+    pub fn time_lags(&self) -> Arc<Vec<TopicTimeLag>> {
+        self.time_lags.load_full()
+    }
+
+    /// Returns the lags that a client asks for, of the groups and topics that it may describe.
+    pub fn visible_time_lags(&self, query: &TimeLagQuery, rights: &Authorization) -> TimeLagReport {
+        let wanted = query.groups.iter().collect_set();
+        let sees = |kind, name: &str| rights.lists(AclOperation::Describe, kind, name);
+        let mut report = TimeLagReport::default();
+        for lag in self.time_lags().iter().filter(|lag| wanted.contains(&lag.group)) {
+            if sees(ResourceType::Group, &lag.group) && sees(ResourceType::Topic, &lag.topic) {
+                report.lags.push(lag.clone());
+            }
+        }
+        report
     }
 
     /// Returns the log start offsets that decide whether the offsets of idle groups expire. Leaves out the partitions
@@ -110,16 +139,17 @@ impl GroupWatch {
         let mut events_after = Timestamp(0);
         loop {
             let stall_ms = self.replicas.metadata.config().guards.group_stall_ms;
-            let mut findings = Vec::new();
+            let mut outcome = Outcome::default();
             if stall_ms == 0 {
                 watch = Watch::default();
             } else {
                 let now = host::clock::now();
-                findings = self.round(&mut watch, events_after, stall_ms).await;
+                outcome = self.round(&mut watch, events_after, stall_ms).await;
                 // Let the rounds overlap by a second, so that no event is missed between two rounds.
                 events_after = now.plus_ms(-1_000);
             }
-            self.publish(findings).await;
+            self.time_lags.store(Arc::new(outcome.time_lags));
+            self.publish(outcome.findings).await;
             let interval_ms = match stall_ms.unsigned_abs() {
                 0 => MAX_INTERVAL_MS,
                 stall_ms => (stall_ms / 10).clamp(MIN_INTERVAL_MS, MAX_INTERVAL_MS),
@@ -128,11 +158,11 @@ impl GroupWatch {
         }
     }
 
-    async fn round(&self, watch: &mut Watch, events_after: Timestamp, stall_ms: i64) -> Vec<Finding> {
+    async fn round(&self, watch: &mut Watch, events_after: Timestamp, stall_ms: i64) -> Outcome {
         let groups = self.observe(events_after).await;
         if groups.is_empty() {
             *watch = Watch::default();
-            return Vec::new();
+            return Outcome::default();
         }
         let questions = host::task::cpu_bound(async { watch.questions(&groups) }).await;
         let answers = self.ask(questions).await;

@@ -327,6 +327,7 @@ impl NodePages {
             replicas::write(&mut page, &broker.replicas);
             remote_storage::write(&mut page, &broker.replicas);
             groups.write(&mut page);
+            groups.write_time_lags(&mut page, &broker.group_watch.time_lags());
             followers::write(&mut page, &followers);
             logs::write(&mut page, &broker.replicas.logs);
             broker.quotas.write_metrics(&mut page);

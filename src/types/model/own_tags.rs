@@ -23,6 +23,8 @@ own_tags! {
     BUSIEST_CLIENTS = 0x4f43, "DescribeCluster: the clients that create the most.";
     TRAFFIC_QUERY = 0x4f44, "DescribeCluster request: the bytes that clients write and read.";
     TRAFFIC_REPORT = 0x4f45, "DescribeCluster response: the answer to that.";
+    TIME_LAG_QUERY = 0x4f58, "DescribeCluster request: how far groups are behind, in time.";
+    TIME_LAG_REPORT = 0x4f59, "DescribeCluster response: the answer to that.";
     LASTING_USE = 0x4f5a, "An offset's record in `__consumer_offsets`: the group has been committing for a long time.";
     CONNECTED_CLIENTS = 0x4f60, "DescribeCluster: the clients that are connected to a broker.";
     TOPIC_USE_QUERY = 0x4f61, "DescribeCluster request: when topics were last written and read.";

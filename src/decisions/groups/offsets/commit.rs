@@ -148,6 +148,7 @@ impl Groups {
         // Check the size before building the records. Every record has its own copy of the group id, so a long id and
         // many partitions could use a lot of memory.
         if !self.offsets_fit_in_batch(group, &topics) {
+            out.effects.push(crate::Effect::ReportLargeCommit(group.into()));
             return Err(ErrorCode::UnknownServerError); // A commit is atomic, so it cannot be split across batches.
         }
         let mut rejected = Vec::new();

@@ -280,6 +280,7 @@ fn no_records_are_built_for_a_commit_larger_than_a_batch() {
     let result = groups.offset_commit(script.shard.latest(), script.now, request, &mut out);
     assert_eq!(result, Err(model::ErrorCode::UnknownServerError));
     assert_eq!(out.records.capacity(), 0);
+    assert!(matches!(out.effects[..], [crate::Effect::ReportLargeCommit(_)]));
 }
 
 #[test]

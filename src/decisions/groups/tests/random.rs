@@ -165,7 +165,10 @@ struct World {
 fn responses(effects: Vec<Effect>) -> impl Iterator<Item = (Token, Response)> {
     effects.into_iter().filter_map(|effect| match effect {
         Effect::Response { to, body } => Some((to, body)),
-        Effect::RefreshRegexes(_) | Effect::ChangeShareState(_) | Effect::ReportOverBudget(_) => None,
+        Effect::RefreshRegexes(_)
+        | Effect::ChangeShareState(_)
+        | Effect::ReportOverBudget(_)
+        | Effect::ReportLargeCommit(_) => None,
     })
 }
 

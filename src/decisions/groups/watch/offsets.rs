@@ -10,6 +10,7 @@ use model::{Offset, Timestamp, TopicPartition};
 use wire::own_fields::UnreadAnswer;
 
 use super::rhythm::{Rhythm, Waiting};
+use super::time_lag::{Position, TimeLags};
 use super::{Finding, Kind, Question, Round};
 use crate::ObservedGroup;
 
@@ -91,6 +92,7 @@ impl Progress {
         afterwards: Option<&ObservedGroup>,
         round: &Round<'_>,
         elapsed_ms: i64,
+        time_lags: &mut TimeLags,
     ) -> Vec<Finding> {
         self.poll_interval_ms = group.rebalance_timeout_ms.or(self.poll_interval_ms);
         self.rhythm.update(group, self.waiting(group), round);
@@ -104,10 +106,13 @@ impl Progress {
         for (at, offset) in committed(group) {
             let before = self.lagging.get(&at).copied();
             let Some(answer) = round.answers.get(&self.question(at.clone(), offset)) else {
+                time_lags.keep(&at);
                 lagging.extend(before.map(|before| (at, before)));
                 continue;
             };
             if offset >= answer.end {
+                let position = Position { committed: offset, skipped_to: offset, has_record: false };
+                time_lags.add(&group.id, &at, position, answer, round);
                 continue;
             }
             let mut found = |kind: Kind, weight: i64, message: String| {
@@ -118,6 +123,8 @@ impl Progress {
             };
             let is_awaited = !group.members.is_empty() || before.is_some_and(|it| it.stalled_ms >= hung_ms);
             let state = Lagging::after(before, offset, answer, if is_awaited { elapsed_ms } else { 0 });
+            let position = Position { committed: offset, skipped_to: state.skipped_to, has_record: state.has_record };
+            time_lags.add(&group.id, &at, position, answer, round);
             let lag = answer.end.0 - state.skipped_to.0;
             if state.skipped_to < answer.start {
                 let lost = answer.start.0 - state.skipped_to.0;

@@ -19,6 +19,8 @@ struct Scene {
     retention_used: i8,
     /// What the group commits while the leader is asked.
     commits_meanwhile: Option<i64>,
+    /// The lags of the last round.
+    time_lags: Vec<TopicTimeLag>,
 }
 
 fn with_offset(group: &ObservedGroup, offset: i64) -> ObservedGroup {
@@ -44,6 +46,7 @@ impl Scene {
             log: log.chars().map(|kind| kind == 'r').collect(),
             retention_used: 0,
             commits_meanwhile: None,
+            time_lags: Vec::new(),
         }
     }
 
@@ -93,6 +96,13 @@ impl Scene {
         answer
     }
 
+    /// Plays rounds, and returns the lag in time.
+    fn lag_after(&mut self, rounds: usize) -> String {
+        self.rounds(rounds);
+        let lag = &self.time_lags[0].partitions[0];
+        format!("{}{} s", if lag.is_lower_bound { "at least " } else { "" }, lag.lag_ms / 1_000)
+    }
+
     /// Returns the messages of the last round.
     fn rounds(&mut self, count: usize) -> Vec<String> {
         let mut findings = Vec::new();
@@ -107,8 +117,10 @@ impl Scene {
             }
             let groups_afterwards = std::slice::from_ref(&self.group);
             let now = self.now;
-            findings =
+            let outcome =
                 self.watch.update(&Round { groups, groups_afterwards, answers, uptime: now, now, stall_ms: STALL_MS });
+            findings = outcome.findings;
+            self.time_lags = outcome.time_lags;
         }
         findings.into_iter().map(|finding| finding.message).collect()
     }
@@ -346,4 +358,36 @@ fn a_group_that_leaves_during_its_usual_pause_is_stalled_only_if_it_may_have_hun
         scene.group.members.clear();
         assert_eq!(scene.rounds(50).len(), warnings, "{poll_interval_ms}");
     }
+}
+
+#[test]
+fn the_lag_in_time_is_the_wait_of_the_first_unread_record() {
+    let mut scene = Scene::new("rr", 0);
+    assert_eq!(scene.lag_after(4), "at least 30 s");
+    scene.commit(2);
+    assert_eq!(scene.lag_after(100), "0 s");
+    scene.log.push(true);
+    assert_eq!(scene.lag_after(7), "60 s", "the pause before the record should not count");
+    scene.log.push(true);
+    assert_eq!(scene.lag_after(3), "90 s");
+    scene.commit(3);
+    assert_eq!(scene.lag_after(2), "40 s");
+    scene.commit(2);
+    assert_eq!(scene.lag_after(2), "130 s", "the history should outlast the commits");
+    scene.start = 4;
+    assert_eq!(scene.lag_after(1), "0 s", "deleted records should not wait");
+}
+
+#[test]
+fn a_transaction_marker_is_no_lag_in_time() {
+    let mut scene = Scene::new("", 0);
+    scene.rounds(1);
+    scene.log.extend([true, false]);
+    assert_eq!(scene.lag_after(100), "995 s", "the first of two offsets arrives in the middle of its round");
+    scene.commit(1);
+    for _ in 0..3 {
+        assert_eq!(scene.lag_after(1), "0 s");
+    }
+    scene.log.push(true);
+    assert_eq!(scene.lag_after(3), "20 s");
 }

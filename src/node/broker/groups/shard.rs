@@ -20,6 +20,7 @@ pub enum Command {
     RefreshRegexes(RegexRefresh),
     ChangeShareState(StateChange),
     ReportOverBudget(Vec<GroupId>),
+    ReportLargeCommit(GroupId),
 }
 
 /// What is needed to run a [`Command`].
@@ -105,6 +106,7 @@ impl CoordinatorShard for GroupShard {
             Effect::Response { to, body } => ShardEffect::Reply(to.0, body),
             Effect::RefreshRegexes(refresh) => ShardEffect::Command(Command::RefreshRegexes(refresh)),
             Effect::ChangeShareState(change) => ShardEffect::Command(Command::ChangeShareState(change)),
+            Effect::ReportLargeCommit(group) => ShardEffect::Command(Command::ReportLargeCommit(group)),
             Effect::ReportOverBudget(groups) => ShardEffect::Command(Command::ReportOverBudget(groups)),
         }
     }
@@ -117,6 +119,13 @@ impl CoordinatorShard for GroupShard {
         match command {
             Command::RefreshRegexes(refresh) => services.refresh_regexes(refresh).await,
             Command::ChangeShareState(change) => services.change_share_state(change, epoch).await,
+            Command::ReportLargeCommit(group) => {
+                tracing::warn!(
+                    group = ?model::cut(&group, 200),
+                    "refused an offset commit, because its records exceed max.message.bytes of __consumer_offsets"
+                );
+                None
+            }
             Command::ReportOverBudget(groups) => {
                 let first = Vec::from_iter(groups.iter().take(10).map(|group| model::cut(group, 200)));
                 tracing::info!(

@@ -16,6 +16,7 @@ use replicas::{MetadataCache, ReplicaManager};
 use requests::text::topic_name;
 use sorting::{Collect as _, Order as _};
 use telemetry::{Metric, Page, metrics};
+use wire::own_fields::TopicTimeLag;
 
 use crate::groups::GroupCoordinators;
 
@@ -85,6 +86,17 @@ impl Groups {
         });
     }
 
+    /// Writes the lag in time of each group and topic, which is that of the partition that is furthest behind.
+    pub fn write_time_lags(&self, page: &mut Page, lags: &[TopicTimeLag]) {
+        let mut family = page.family(&metrics::GROUP_LAG_SECONDS);
+        for lag in lags {
+            if self.reported.binary_search_by(|group| group.name.cmp(&lag.group)).is_ok() {
+                let ms = lag.partitions.iter().map(|partition| partition.lag_ms).max().unwrap_or_default();
+                family.add(&[("consumergroup", &lag.group), ("topic", &lag.topic)], (ms / 1_000) as f64);
+            }
+        }
+    }
+
     /// For each group, writes `metric` per partition and `sum_metric` per topic. The sums exclude negative values.
     fn write_offsets(
         &self,
@@ -115,11 +127,11 @@ impl Groups {
 
 impl Group {
     /// Returns an upper bound for the size of the group's metrics: one line for the member count, two per partition,
-    /// and two per topic.
+    /// and three per topic.
     fn max_bytes(&self) -> usize {
         // Count the group name twice: escaping may double its length.
         let line = LINE_BYTES + 2 * self.name.len();
-        line + self.topics.iter().map(|topic| 2 * (topic.partitions + 1) * (line + topic.name.len())).sum::<usize>()
+        line + self.topics.iter().map(|topic| (2 * topic.partitions + 3) * (line + topic.name.len())).sum::<usize>()
     }
 }
 

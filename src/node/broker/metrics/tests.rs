@@ -153,6 +153,11 @@ async fn every_metric_is_reported_and_the_traffic_counted() {
         assert!(monotonic() < deadline, "the loss should be reported");
         host::task::sleep(std::time::Duration::from_millis(200)).await;
     }
+    let time_lag = r#"ottla_consumergroup_lag_seconds{consumergroup="billing",topic="orders"}"#;
+    while value(&pages.collect().await, time_lag) < 1.0 {
+        assert!(monotonic() < deadline, "the lag in time should grow");
+        host::task::sleep(std::time::Duration::from_millis(200)).await;
+    }
     let _worker = share_fetches::reject_a_record(&running).await;
     meet_quotas_and_an_error(&mut client, &pages, &request).await;
     let with_queue = pages.collect().await;

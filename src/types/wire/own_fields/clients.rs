@@ -47,6 +47,40 @@ schema! {
         retention_used: i8, 0+;
     }
 
+    /// Asks a group coordinator how far groups are behind, in time.
+    message TimeLagQuery versions 0-0, flexible 0+ {
+        /// The groups.
+        groups: Vec<String>, 0+;
+    }
+
+    /// The response to a [`TimeLagQuery`]. It is limited to the groups and topics that the client may describe.
+    message TimeLagReport versions 0-0, flexible 0+ {
+        /// One entry for each group and topic.
+        lags: Vec<TopicTimeLag>, 0+;
+    }
+
+    /// How far a group was behind in a topic, when its coordinator last asked the leaders.
+    struct TopicTimeLag {
+        /// The group.
+        group: String, 0+;
+        /// The topic.
+        topic: String, 0+;
+        /// The partitions that have a committed offset, and whose leaders have answered.
+        partitions: Vec<PartitionTimeLag>, 0+;
+    }
+
+    /// How far a group was behind in a partition.
+    struct PartitionTimeLag {
+        /// The partition.
+        partition: PartitionIndex, 0+;
+        /// The committed offset.
+        committed: Offset, 0+;
+        /// How long the first unread record had been waiting; 0 if there was none.
+        lag_ms: i64, 0+;
+        /// True if the record is older than the coordinator's history of the partition.
+        is_lower_bound: bool, 0+;
+    }
+
     /// The groups of a coordinator that need attention. The list is limited to the groups and topics that the client
     /// may describe.
     message GroupWarnings versions 0-0, flexible 0+ {
@@ -110,6 +144,14 @@ impl OwnField for UnreadQuery {
 
 impl OwnField for UnreadReport {
     const TAG: i32 = own_tags::UNREAD_REPORT;
+}
+
+impl OwnField for TimeLagQuery {
+    const TAG: i32 = own_tags::TIME_LAG_QUERY;
+}
+
+impl OwnField for TimeLagReport {
+    const TAG: i32 = own_tags::TIME_LAG_REPORT;
 }
 
 impl OwnField for GroupWarnings {

@@ -31,6 +31,7 @@ enum Call {
     ConnectedClients,
     TopicUse,
     GroupWarnings,
+    TimeLags,
     Traffic,
     InFlight,
     Registry,
@@ -62,6 +63,7 @@ const CALLS: &[(Call, IsMade, Access)] = &[
     (Call::ConnectedClients, is_requested::<own_fields::ConnectedClients>, Cluster(&[Describe])),
     (Call::TopicUse, is_requested::<own_fields::TopicUseQuery>, EachItem),
     (Call::GroupWarnings, is_requested::<own_fields::GroupWarnings>, EachItem),
+    (Call::TimeLags, is_requested::<own_fields::TimeLagQuery>, EachItem),
     (Call::Traffic, is_requested::<own_fields::TrafficQuery>, EachItem),
     (Call::InFlight, is_requested::<InFlightQuery>, EachItem),
     (Call::Registry, is_own_registry_call, EachItem),
@@ -122,6 +124,7 @@ impl Node {
             Call::ConnectedClients => with(&self.metrics.connected.report()),
             Call::TopicUse => with(&self.topic_use.report(&own_fields::get(request)?, &self.groups, &rights).await),
             Call::GroupWarnings => with(&self.group_watch.visible_warnings(&rights)),
+            Call::TimeLags => with(&self.group_watch.visible_time_lags(&own_fields::get(request)?, &rights)),
             Call::Traffic => with(&traffic::report(&self.replicas, &own_fields::get(request)?, &rights)),
             Call::InFlight => {
                 let query: InFlightQuery = own_fields::get(request)?;

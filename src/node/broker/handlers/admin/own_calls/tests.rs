@@ -10,6 +10,7 @@ use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
+use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequest, OffsetCommitRequestTopic};
 use kafka_protocol::messages::{
     CreateAclsRequest, CreateTopicsRequest, DescribeClusterRequest, FindCoordinatorRequest, GroupId, JoinGroupRequest,
     LeaveGroupRequest, ResponseHeader, TopicName,
@@ -105,6 +106,14 @@ impl User {
         served
     }
 
+    /// Commits an offset for the group, which gives it a lag.
+    async fn commit(&mut self) {
+        let topic = OffsetCommitRequestTopic::default().with_name(TopicName(SECRET.into()));
+        let topics = vec![topic.with_partitions(vec![Default::default()])];
+        let commit = OffsetCommitRequest::default().with_group_id(GroupId(SECRET.into())).with_topics(topics);
+        assert_eq!(self.send(&commit).await.topics[0].partitions[0].error_code, 0);
+    }
+
     /// Leaves the group after a missed poll, which gives the group a warning.
     async fn miss_a_poll(&mut self) {
         let find = FindCoordinatorRequest::default().with_coordinator_keys(vec![SECRET.into()]);
@@ -155,6 +164,7 @@ fn example(call: Call) -> TaggedFields {
         Call::ConnectedClients => request::<own_fields::ConnectedClients>(),
         Call::TopicUse => with(&own_fields::TopicUseQuery { asks_for_needs: true, ..Default::default() }),
         Call::GroupWarnings => request::<own_fields::GroupWarnings>(),
+        Call::TimeLags => with(&own_fields::TimeLagQuery { groups: vec![SECRET.to_owned()], ..Default::default() }),
         Call::Traffic => with(&TrafficQuery { has_all_topics: true, ..Default::default() }),
         Call::InFlight => with(&InFlightQuery { group: SECRET.to_owned(), ..Default::default() }),
         Call::Registry => with(&registry_call("GET", "/subjects", "")),
@@ -166,7 +176,7 @@ fn example(call: Call) -> TaggedFields {
 
 fn is_served(call: Call, answer: &TaggedFields) -> bool {
     match call {
-        Call::GroupWarnings | Call::Traffic | Call::Registry | Call::ForwardedRegistry => {
+        Call::GroupWarnings | Call::TimeLags | Call::Traffic | Call::Registry | Call::ForwardedRegistry => {
             answer.values().any(|bytes| String::from_utf8_lossy(bytes).contains(SECRET))
         }
         Call::MirrorQuery | Call::MirrorOrder => {
@@ -202,8 +212,11 @@ async fn a_user_without_rights_learns_and_changes_nothing() {
     let registered: RegistryAnswer = own_fields::get(&admin.call(with(&register(SECRET))).await).unwrap();
     assert_eq!(registered.status, 200, "{registered:?}");
     admin.miss_a_poll().await;
-    while !is_served(Call::GroupWarnings, &admin.call(example(Call::GroupWarnings)).await) {
-        host::task::sleep(Duration::from_millis(10)).await;
+    admin.commit().await;
+    for call in [Call::GroupWarnings, Call::TimeLags] {
+        while !is_served(call, &admin.call(example(call)).await) {
+            host::task::sleep(Duration::from_millis(10)).await;
+        }
     }
 
     let mut stranger = User::log_in(&node, "stranger").await;
