@@ -129,12 +129,6 @@ fn paged_search(visit: &Visit<'_>, topic: &str) -> Result<Search, ToolError> {
     Ok(Search { origin, is_forward, from, before, ..search(visit, topic)? })
 }
 
-/// Turns a time such as `2026-01-31 12:00` into the form that commands take.
-pub fn full_time(text: &str) -> String {
-    let seconds = if text.len() == "2026-01-31T12:00".len() && text.contains(':') { ":00" } else { "" };
-    text.replacen(' ', "T", 1) + seconds
-}
-
 /// Runs a search, and looks up the schemas that the keys and values refer to.
 async fn run(visit: &mut Visit<'_>, search: &Search) -> Result<(SearchResult, Schemas), ToolError> {
     let cluster = visit.connect().await?;

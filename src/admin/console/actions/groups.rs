@@ -5,7 +5,6 @@ use maud::html;
 use super::{Action, Command};
 use crate::failure::Failure;
 use crate::layout::{forms, link};
-use crate::records::full_time;
 use crate::visit::Visit;
 
 pub fn seek(visit: &Visit<'_>) -> Result<Action, Failure> {
@@ -16,7 +15,7 @@ pub fn seek(visit: &Visit<'_>) -> Result<Action, Failure> {
         None => None,
         Some("earliest") => Some(command.flag("to-earliest")),
         Some("latest") => Some(command.flag("to-latest")),
-        Some("time") => Some(command.option("to-datetime", &full_time(value))),
+        Some("time") => Some(command.option("to-datetime", value)),
         Some("offset") => Some(command.option("to-offset", value)),
         Some("shift") => Some(command.option("shift-by", value)),
         Some(other) => return Err(Failure::invalid(format!("unknown offset reset target: {other}"))),

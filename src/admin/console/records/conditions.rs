@@ -82,8 +82,7 @@ pub fn limit(request: &Request, name: &str, label: &str) -> Result<Option<Positi
     if text.is_empty() {
         return Ok(None);
     }
-    let time = text.trim_start_matches('@').trim_end_matches(" UTC").trim_end_matches(" ago");
-    let time = if time.contains(':') { super::full_time(time) } else { time.to_owned() };
+    let time = text.trim_start_matches('@').trim_end_matches(" ago");
     let position = parse_position(&text.replace(',', "")).or_else(|_| parse_position(&format!("@{time}")));
     let advice = "it must be an age such as 2h, a time such as 2026-01-31 12:00, or an offset";
     position.map(Some).map_err(|_| ToolError::Usage(format!("{label} {text}: {advice}")))

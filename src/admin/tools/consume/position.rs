@@ -15,15 +15,15 @@ pub fn parse(text: &str) -> Result<Position, String> {
         _ => {}
     }
     if let Some(time) = text.strip_prefix('@') {
-        return match time.parse() {
-            Ok(ms) => Ok(Position::Time(ms)),
-            Err(_) => parse_duration(time).map(Position::Ago).or_else(|_| parse_datetime(time).map(Position::Time)),
-        };
+        return parse_duration(time).map(Position::Ago).or_else(|_| parse_datetime(time).map(Position::Time));
     }
     match text.parse::<i64>() {
         Ok(offset) if offset >= 0 => Ok(Position::Offset(offset)),
         Ok(offset) => Ok(Position::BeforeEnd(offset.saturating_neg())),
-        Err(_) => Err("it must be earliest, latest, an offset, or a time such as @2h".to_owned()),
+        // A date cannot be mistaken for an offset, so it needs no `@`.
+        Err(_) => parse_datetime(text).map(Position::Time).map_err(|_| {
+            "it must be earliest, latest, an offset, or a time such as @2h or 2026-01-31T12:00".to_owned()
+        }),
     }
 }
 
@@ -40,6 +40,8 @@ mod tests {
         assert_eq!(parse("@1769860800000"), Ok(Position::Time(1_769_860_800_000)));
         assert_eq!(parse("@2026-01-31T12:00:00"), Ok(Position::Time(1_769_860_800_000)));
         assert_eq!(parse("@2h"), Ok(Position::Ago(7_200_000)));
+        assert_eq!(parse("2026-01-31 12:00"), Ok(Position::Time(1_769_860_800_000)));
+        assert!(parse("@1769860800").unwrap_err().contains("seconds"));
         assert!(parse("soon").is_err());
         assert!(parse("@soon").is_err());
     }
