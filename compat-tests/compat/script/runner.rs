@@ -69,7 +69,13 @@ const VOLATILE: &[(&str, &str)] = &[
 
 /// Expected differences in the output of group commands: client-generated member ids, and column padding. The padding
 /// depends on the lengths of ids and ports.
-const GROUP_DIFFERENCES: &[(&str, &str)] = &[(r"(?m)(^| )[A-Za-z0-9_-]{22}( |$)", "${1}UUID${2}"), (r" +", " ")];
+/// Only Ottla's coordinators know the lag in seconds, which is the sixth column of `ottla group describe`.
+const GROUP_DIFFERENCES: &[(&str, &str)] = &[
+    (r"(?m)(^| )[A-Za-z0-9_-]{22}( |$)", "${1}UUID${2}"),
+    (r" +", " "),
+    (r"(?m)^(\S+ \d+ [-\d]+ [-\d]+ [-\d]+) (at least )?[-\d]+ (\S+)$", "${1} SECONDS ${3}"),
+    (r"(?m)^(missing: the )?lag in seconds.*\n", ""),
+];
 
 /// Expected differences in the output of transaction commands: durations, and padding.
 const TRANSACTION_DIFFERENCES: &[(&str, &str)] = &[(r" +", " "), (r"([a-z] \t\d+ \tTIME \t)\d+", "${1}DURATION")];

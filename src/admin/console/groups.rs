@@ -8,7 +8,9 @@ use maud::{Markup, html};
 use model::TopicPartition;
 use model::acl::AclOperation;
 use sorting::Collect as _;
-use tools::queries::{self, DescribedGroup, GroupWarning, ListedGroup, Member, PartitionOffset, Subtopology, Tasks};
+use tools::queries::{
+    self, Amount, DescribedGroup, GroupWarning, Lag, ListedGroup, Member, PartitionOffset, Subtopology, Tasks,
+};
 use web::{Request, StatusCode};
 
 use crate::failure::{self, Failure, or_missing};
@@ -25,7 +27,9 @@ const LAG_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct Row {
     group: ListedGroup,
     pub has_offsets: bool,
+    /// The lag in records, or its known part.
     pub lag: Option<i64>,
+    total: Option<Lag>,
     /// The kinds of its warnings.
     warnings: Vec<String>,
 }
@@ -65,8 +69,8 @@ pub async fn with_lags(
     }
     let row = |group: ListedGroup| {
         let warnings = kinds.remove(&group.name).unwrap_or_default();
-        let lag = lags.get(&group.name);
-        Row { group, has_offsets: lag.is_some(), lag: lag.copied().flatten(), warnings }
+        let total = lags.get(&group.name).copied();
+        Row { group, has_offsets: total.is_some(), lag: total.map(|lag| lag.records.value), total, warnings }
     };
     groups.into_iter().map(row).collect()
 }
@@ -82,7 +86,37 @@ pub fn table() -> Table<'static, Row> {
         .wide()
         .number("Coordinator", |it| Some(it.group.coordinator.into()), |id| id.to_string())
         .wide()
-        .number("Lag", |it| it.lag, format::number)
+        .right("Lag", |it| html! { (records(it.total)) })
+        .by_number(|it| it.lag)
+        .right("Lag in time", |it| html! { (time(it.total.and_then(|lag| lag.seconds))) })
+        .by_number(|it| Some(it.total?.seconds?.value))
+}
+
+fn records(lag: Option<Lag>) -> String {
+    format::known(lag, |lag| lag.records.text(format::number))
+}
+
+fn time(seconds: Option<Amount>) -> String {
+    let duration = |seconds: i64| match seconds {
+        0 => "0 s".to_owned(),
+        _ => model::rough_duration(seconds.saturating_mul(1_000)),
+    };
+    format::known(seconds, |seconds| seconds.text(duration))
+}
+
+/// Replaces the coordinator's estimates with the ages of the first unread records, where the login can read those. The
+/// records also tell the lag in time beside Apache Kafka, and in a share group.
+async fn measure_time_lags(visit: &mut Visit<'_>, offsets: &mut [PartitionOffset]) -> Result<(), Failure> {
+    let timestamps = queries::first_unread_timestamps(visit.connect().await?, offsets, LAG_TIMEOUT).await;
+    let now = host::clock::now();
+    for offset in offsets {
+        if let Some(timestamp) = timestamps.get(&TopicPartition::new(offset.topic.as_str(), offset.partition))
+            && *timestamp <= now.0
+        {
+            offset.lag_seconds = Some(Amount { value: (now.0 - timestamp) / 1_000, is_lower_bound: false });
+        }
+    }
+    Ok(())
 }
 
 fn state(state: &str) -> Markup {
@@ -125,7 +159,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let (request, name) = (visit.request, visit.required("name")?);
     let view =
         |content| View { refresh: charts::REFRESH, ..View::new(name, "Groups", content).under("Groups", "/groups") };
-    let group = match queries::described_groups(&mut visit.cluster, &[name.to_owned()]).await {
+    let mut group = match queries::described_groups(&mut visit.cluster, &[name.to_owned()]).await {
         Ok(mut groups) => groups.pop().ok_or_else(|| Failure::NotFound(format!("group {name} does not exist")))?,
         // The page reloads itself until the group has a coordinator again.
         Err(error) if failure::status(&error) == StatusCode::BAD_GATEWAY => {
@@ -137,20 +171,22 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let mut warnings = queries::group_warnings(&mut visit.cluster, &[group.coordinator]).await;
     warnings.retain(|warning| warning.group == name);
     let rights = queries::group_rights(&mut visit.cluster, &group).await.unwrap_or_default();
-    let needed = &group.offsets[table::needed(request, group.offsets.len())];
-    let unread = queries::first_unread_timestamps(visit.connect().await?, needed, LAG_TIMEOUT).await;
+    let needed = table::needed(request, group.offsets.len());
+    measure_time_lags(visit, &mut group.offsets[needed]).await?;
+    let lag = Lag::of(&group.offsets);
     let committed = group.offsets.iter().filter(|it| it.committed_offset.is_some()).count();
     let deliveries = queries::in_flight(&mut visit.cluster, &group).await.unwrap_or_else(|error| {
         visit.cluster.missing().add_entries("the records in flight", &error);
         None
     });
     let mut figures = vec![
-        ("Lag in records", format::known(group.total_lag, format::number)),
+        ("Lag in records", records(lag)),
+        ("Lag in time", time(lag.and_then(|lag| lag.seconds))),
         ("Members", format::count(group.members.len())),
         ("Partitions", format::count(group.offsets.len())),
         ("Coordinator", format!("Broker {}", group.coordinator)),
     ];
-    figures.splice(1..1, deliveries.iter().flat_map(in_flight::figures));
+    figures.splice(2..2, deliveries.iter().flat_map(in_flight::figures));
     let activity = visit.console.activity.lock();
     let assignor = html! { @if !group.assignor.is_empty() { span.quiet { "Assignor " (group.assignor) } } };
     let content = html! {
@@ -160,7 +196,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
         @if !group.group.is_share() { (charts::of_group(&activity, name, committed)) }
         @if let Some(deliveries) = &deliveries { (in_flight::card(&group, deliveries)) }
         (layout::card_with("Members", assignor, members(&group)))
-        (layout::card("Offsets", offsets(request, &group, &unread)))
+        (layout::card("Offsets", offsets(request, &group)))
         @if !group.topology.is_empty() { (layout::card("Topology", topology(&group.topology))) }
         (rebalances)
     };
@@ -180,10 +216,9 @@ fn members(group: &DescribedGroup) -> Markup {
     let table = Table::<Member>::new("The group has no members.")
         .text("Client", |it| html! { (it.client_id) })
         .text("Host", |it| html! { (it.host.trim_start_matches('/')) })
-        .text("Member", |it| html! { code { (it.instance_id.as_ref().unwrap_or(&it.id)) } })
-        .wide();
+        .text("Member", |it| html! { code { (it.instance_id.as_ref().unwrap_or(&it.id)) } });
     if group.group.r#type != "streams" {
-        return table.number("Partitions", |it| Some(it.partitions.len() as i64), format::number).all(&group.members);
+        return table.text("Partitions", assignment).all(&group.members);
     }
     table
         .text("Active tasks", |it| tasks(it, |tasks| &tasks.active))
@@ -191,6 +226,28 @@ fn members(group: &DescribedGroup) -> Markup {
         .text("Warm-up tasks", |it| tasks(it, |tasks| &tasks.warmup))
         .wide()
         .all(&group.members)
+}
+
+/// Lists the partitions of a member, with a line for each topic.
+fn assignment(member: &Member) -> Markup {
+    let mut topics = BTreeMap::<&str, Vec<i32>>::new();
+    for partition in &member.assigned {
+        topics.entry(&partition.topic).or_default().push(partition.partition.0);
+    }
+    html! {
+        @if topics.is_empty() { span.quiet { "none" } }
+        @for (topic, partitions) in &topics { div { (layout::topic_link(topic)) " " (format::ids(partitions)) } }
+    }
+}
+
+/// Names a member in a few words. Clients often keep their default id, so the host and the end of the member id follow.
+fn reader(member: &Member) -> Markup {
+    const END_CHARS: usize = 6;
+    let end_at = member.id.char_indices().rev().nth(END_CHARS - 1).map_or(0, |(at, _)| at);
+    let short_id = member.instance_id.clone().unwrap_or_else(|| format!("…{}", &member.id[end_at..]));
+    html! {
+        (member.client_id) " " span.quiet { (member.host.trim_start_matches('/')) } " " code title=(member.id) { (short_id) }
+    }
 }
 
 fn tasks(member: &Member, of_role: fn(&Tasks) -> &Vec<String>) -> Markup {
@@ -210,10 +267,8 @@ fn topology(subtopologies: &[Subtopology]) -> Markup {
         .all(subtopologies)
 }
 
-/// Returns the table of offsets. `unread` contains the timestamps of the first unread records.
-fn offsets(request: &Request, group: &DescribedGroup, unread: &BTreeMap<TopicPartition, i64>) -> Markup {
-    let client = |id: &String| group.members.iter().find(|member| member.id == *id).map(|member| &member.client_id);
-    let timestamp = |it: &PartitionOffset| unread.get(&TopicPartition::new(it.topic.as_str(), it.partition)).copied();
+fn offsets(request: &Request, group: &DescribedGroup) -> Markup {
+    let members = group.members.iter().map(|member| (&member.id, member)).collect_map();
     let is_share = group.group.is_share();
     let if_empty = if is_share { "The group has not started in any partition." } else { "No offsets are committed." };
     let table = Table::<&PartitionOffset>::new(if_empty)
@@ -221,10 +276,10 @@ fn offsets(request: &Request, group: &DescribedGroup, unread: &BTreeMap<TopicPar
         .by_text(|it| &it.topic);
     let table = match is_share {
         true => table.number("Members", |it| Some(group.readers(it) as i64), format::number),
-        false => table.text(
-            "Client",
-            |it| html! { (it.member.as_ref().and_then(client).map_or(format::UNKNOWN, String::as_str)) },
-        ),
+        false => table.text("Member", |it| match it.member.as_ref().and_then(|id| members.get(id)) {
+            Some(member) => reader(member),
+            None => html! { (format::UNKNOWN) },
+        }),
     };
     table
         .wide()
@@ -233,10 +288,26 @@ fn offsets(request: &Request, group: &DescribedGroup, unread: &BTreeMap<TopicPar
         .number("End offset", |it| it.end_offset, format::number)
         .wide()
         .number("Lag", |it| it.lag, format::number)
-        .right(
-            "Lag in time",
-            |it| html! { (timestamp(it).and_then(format::age).as_deref().unwrap_or(format::UNKNOWN)) },
-        )
-        .by_number(|it| timestamp(it).map(i64::saturating_neg))
+        .right("Lag in time", |it| html! { (time(it.lag_seconds)) })
+        .by_number(|it| Some(it.lag_seconds?.value))
         .paged(request, group.offsets.iter().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn members_with_the_same_client_id_can_be_told_apart() {
+        let member = Member {
+            id: "rdkafka-0f3c9a52-77d1-4b0e-9c1e-5b8a41d2e6f7".to_owned(),
+            client_id: "rdkafka".to_owned(),
+            host: "/10.0.0.7".to_owned(),
+            assigned: [0, 2].map(|index| TopicPartition::new("orders", index)).into(),
+            ..Member::default()
+        };
+        let reader = reader(&member).into_string();
+        assert!(reader.contains(">10.0.0.7<") && reader.contains(">…d2e6f7<"), "{reader}");
+        assert!(assignment(&member).into_string().ends_with(">orders</a> 0, 2</div>"));
+    }
 }

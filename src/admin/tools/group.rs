@@ -1,14 +1,18 @@
 //! `ottla group` (`ConsumerGroupCommand`, `ShareGroupCommand`, `StreamsGroupCommand`, `GroupsCommand`).
 
+mod coordinators;
 mod delete;
 pub mod describe;
 pub mod events;
 pub mod in_flight;
 pub mod lag;
 pub mod list;
+pub mod members;
+pub mod offsets;
 pub mod seek;
 pub mod share;
 pub mod streams;
+mod time_lag;
 
 use client::cluster::Cluster;
 
@@ -24,7 +28,7 @@ pub enum Command {
     List(list::ListArgs),
     /// Shows the members of groups, their offsets and their lag, and the tasks of streams groups.
     Describe(describe::DescribeArgs),
-    /// Resets the committed offsets of a group that has no members, or the start offsets of a share group.
+    /// Resets the committed offsets of a group, or the start offsets of a share group, while it has no members.
     #[command(alias = "reset")]
     Seek(seek::SeekArgs),
     /// Deletes groups that have no members.
@@ -48,6 +52,17 @@ impl ClusterCommand for Command {
             Self::DeleteOffsets(args) => Some(TopicArguments::Partitions(&mut args.partitions)),
             _ => None,
         }
+    }
+
+    fn groups(&mut self) -> Option<&mut Vec<String>> {
+        match self {
+            Self::Delete(args) => Some(&mut args.groups),
+            _ => None,
+        }
+    }
+
+    fn deletes(&self) -> bool {
+        matches!(self, Self::Delete(_) | Self::DeleteOffsets(_))
     }
 
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {

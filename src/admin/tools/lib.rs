@@ -41,11 +41,13 @@ mod password;
 mod patterns;
 mod printable;
 mod produce;
+mod profile;
 pub mod queries;
 mod quota;
 mod report;
 mod rights;
 mod rule;
+mod sample;
 mod schema;
 mod selection;
 mod system_properties;
@@ -94,6 +96,8 @@ pub enum Tool {
     Export(Single<apply::export::ExportArgs>),
     /// Prints a shell completion script for commands, options, topic names and group names.
     Completion(completion::CompletionArgs),
+    /// Lists the profiles, which are saved settings for connecting to clusters.
+    Profile(WithOptions<profile::Command>),
     /// Lists and describes transactions, and aborts hanging ones.
     Txn(WithOptions<txn::Command>),
     /// Checks the health of a cluster, and manages its quorum, features and registered brokers.
@@ -146,6 +150,7 @@ impl Tool {
             Self::Apply(apply) => apply.run(),
             Self::Export(export) => export.run(),
             Self::Completion(completion) => completion.run(),
+            Self::Profile(profile) => profile.run(),
             Self::Txn(txn) => txn.run(),
             Self::Cluster(cluster) => cluster.run(),
             Self::Config(config) => config.run(),

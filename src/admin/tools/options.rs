@@ -10,8 +10,8 @@ use client::cluster::Cluster;
 use crate::connect::connect;
 use crate::error::ToolError;
 use crate::interruption;
-use crate::patterns::TopicArguments;
-use crate::report::Report;
+use crate::patterns::{self, TopicArguments};
+use crate::report::{Report, note};
 
 /// The options of all commands that connect to a cluster.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -38,7 +38,8 @@ pub struct Options {
         global = true,
         help_heading = "Common options",
         value_name = "NAME",
-        conflicts_with = "command_config"
+        conflicts_with = "command_config",
+        add = crate::completion::profiles()
     )]
     pub profile: Option<String>,
     /// A client property, which overrides the file or profile; may be repeated.
@@ -73,16 +74,48 @@ pub trait ClusterCommand {
     fn topics(&mut self) -> Option<TopicArguments<'_>> {
         None
     }
+
+    /// Works like [`ClusterCommand::topics`] for groups.
+    fn groups(&mut self) -> Option<&mut Vec<String>> {
+        None
+    }
+
+    /// Returns true if the command deletes something. On the command line, it then says which cluster it has reached.
+    fn deletes(&self) -> bool {
+        false
+    }
 }
 
 impl<C: ClusterCommand> Run for C {
     async fn run(mut self, options: &Options) -> Result<Report, ToolError> {
         let mut cluster = connect(options).await?;
+        if self.deletes() {
+            name_cluster(&mut cluster, options).await?;
+        }
         if let Some(topics) = self.topics() {
             topics.expand(&mut cluster).await?;
         }
+        if let Some(groups) = self.groups() {
+            patterns::expand_groups(&mut cluster, groups).await?;
+        }
         Ok(self.run_on(&mut cluster).await?.with_missing(cluster.missing().take()))
     }
+}
+
+/// Says on stderr which cluster a command has reached, before the command deletes anything. With `--json`, a command
+/// prints only its object.
+///
+/// # Errors
+/// The broker does not tell the cluster id.
+pub async fn name_cluster(cluster: &mut Cluster, options: &Options) -> Result<(), ToolError> {
+    if options.json {
+        return Ok(());
+    }
+    let id = crate::cluster::read_id(cluster).await?;
+    let profile = crate::profile::of_origin(&cluster.dialer().origin);
+    let profile = profile.map(|name| format!(" (profile {name})")).unwrap_or_default();
+    note(format!("cluster {id} at {}{profile}", client::protocol::joined(cluster.addresses())));
+    Ok(())
 }
 
 /// A tool with subcommands, plus the common options.

@@ -1,9 +1,13 @@
 //! Patterns for topics, such as `orders-*`. Topic names cannot contain `*` or `?`, so a pattern cannot be mistaken for
-//! a name.
+//! a name. The names of groups and subjects can, so for them a name wins.
+
+use std::collections::BTreeSet;
 
 use client::cluster::Cluster;
 use client::leaders;
+use model::ErrorCode;
 use regex::Regex;
+use sorting::Collect as _;
 
 use crate::error::ToolError;
 use crate::selection::TopicPartitions;
@@ -49,7 +53,7 @@ async fn expand<T: Clone + PartialEq>(
         }
         if names.is_empty() {
             let message = format!("no topic matches {written}");
-            return Err(ToolError::kafka(model::ErrorCode::UnknownTopicOrPartition, message));
+            return Err(ToolError::kafka(ErrorCode::UnknownTopicOrPartition, message));
         }
         for topic in names {
             *name(&mut argument) = topic;
@@ -61,7 +65,55 @@ async fn expand<T: Clone + PartialEq>(
     Ok(())
 }
 
-fn is_pattern(text: &str) -> bool {
+/// Replaces each pattern with the groups that match it.
+///
+/// # Errors
+/// The groups cannot be listed, or a pattern matches none.
+pub async fn expand_groups(cluster: &mut Cluster, arguments: &mut Vec<String>) -> Result<(), ToolError> {
+    if arguments.iter().any(|argument| is_pattern(argument)) {
+        let groups = crate::group::names(cluster).await?;
+        let no_match =
+            |pattern: &str| ToolError::kafka(ErrorCode::GroupIdNotFound, format!("no group matches {pattern}"));
+        *arguments = matching(arguments, &groups, |_, _| true, no_match)?;
+    }
+    Ok(())
+}
+
+/// Returns the arguments without repetitions, and with each pattern replaced by the `names` that match it. A pattern
+/// selects a name only if `may_select(pattern, name)` is true.
+///
+/// An argument that is one of `names` is no pattern. Any client can create a group called `*`, and a script that deletes
+/// the groups of a list must not delete all others then.
+///
+/// # Errors
+/// A pattern matches nothing. `no_match` makes that error.
+pub fn matching(
+    arguments: &[String],
+    names: &[String],
+    may_select: impl Fn(&str, &str) -> bool,
+    no_match: impl Fn(&str) -> ToolError,
+) -> Result<Vec<String>, ToolError> {
+    let names = names.iter().collect_set();
+    let mut selected = Vec::new();
+    for argument in arguments {
+        if !is_pattern(argument) || names.contains(argument) {
+            selected.push(argument);
+            continue;
+        }
+        let pattern = compile(argument).map_err(ToolError::Usage)?;
+        let count_before = selected.len();
+        selected.extend(names.iter().filter(|name| pattern.is_match(name) && may_select(argument, name)));
+        if selected.len() == count_before {
+            return Err(no_match(argument));
+        }
+    }
+    let mut seen = BTreeSet::new();
+    selected.retain(|name| seen.insert(*name));
+    Ok(selected.into_iter().cloned().collect())
+}
+
+/// Returns true if the text has a wildcard.
+pub fn is_pattern(text: &str) -> bool {
     text.contains(['*', '?'])
 }
 

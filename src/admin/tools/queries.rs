@@ -21,11 +21,13 @@ pub use crate::consume::search::{disordered_partitions, mark_outcomes, parse_pos
 pub use crate::consume::sides::{Decoders, Side};
 pub use crate::error::ToolError;
 pub use crate::escapes::shell_word;
-pub use crate::group::describe::{DescribedGroup, Member, PartitionOffset, groups as described_groups};
+pub use crate::group::describe::{DescribedGroup, groups as described_groups};
 pub use crate::group::events::{GroupEvent, events as group_events};
 pub use crate::group::in_flight::{DeliveryState, InFlight, RecordsInFlight, in_flight};
-pub use crate::group::lag::{first_unread_timestamps, lags};
+pub use crate::group::lag::{Amount, Lag, first_unread_timestamps, lags};
 pub use crate::group::list::{ListedGroup, groups};
+pub use crate::group::members::Member;
+pub use crate::group::offsets::PartitionOffset;
 pub use crate::group::streams::{Subtopology, Tasks};
 pub use crate::input::properties as read_properties;
 pub use crate::inventory::{Extent, Rights, TopicOutline, cluster_rights, extents, group_rights, topic_outline};

@@ -1,15 +1,16 @@
 //! Finds out whether the client may make a change, for previews of requests that have no `validate_only` (KIP-430).
 
-use client::cluster::{Cluster, CoordinatorType};
-use client::protocol::{string, topic_name};
+use std::collections::BTreeMap;
+
+use client::cluster::Cluster;
+use client::protocol::topic_name;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::{
-    DescribeClusterRequest, DescribeGroupsRequest, DescribeGroupsResponse, GroupId, MetadataRequest,
-};
+use kafka_protocol::messages::{DescribeClusterRequest, MetadataRequest};
 use model::ErrorCode;
 use model::acl::AclOperation;
 
 use crate::error::{self, ToolError};
+use crate::group::list::ListedGroup;
 
 /// Checks that the client may alter the cluster.
 ///
@@ -34,31 +35,41 @@ pub async fn on_cluster(cluster: &mut Cluster, operation: AclOperation) -> Resul
 /// # Errors
 /// The topic does not exist, the client lacks the right, or the broker does not respond.
 pub async fn on_topic(cluster: &mut Cluster, topic: &str, operation: AclOperation) -> Result<(), ToolError> {
-    let request = MetadataRequest::default()
-        .with_topics(Some(vec![MetadataRequestTopic::default().with_name(Some(topic_name(topic)))]))
-        .with_allow_auto_topic_creation(false)
-        .with_include_topic_authorized_operations(true);
-    let found = cluster.call(&request).await?.topics.into_iter().next().unwrap_or_default();
-    let subject = format!("topic {topic}");
-    error::check(found.error_code, Some(&subject))?;
-    require(found.topic_authorized_operations, operation, ErrorCode::TopicAuthorizationFailed, &subject)
+    on_topics(cluster, &[topic.to_owned()], operation).await?.into_values().collect()
 }
 
-/// Checks that the client may perform an operation on a group. DescribeGroups reports a client's rights only for
-/// classic groups that exist.
+/// Works like [`on_topic`] for many topics, and returns the result for each.
 ///
 /// # Errors
-/// The client lacks the right, or the coordinator does not respond.
-pub async fn on_group(cluster: &mut Cluster, group: &str, operation: AclOperation) -> Result<(), ToolError> {
-    if !cluster.has_coordinators(CoordinatorType::Group).await? {
-        return Ok(());
+/// The broker does not respond.
+pub async fn on_topics(
+    cluster: &mut Cluster,
+    topics: &[String],
+    operation: AclOperation,
+) -> Result<BTreeMap<String, Result<(), ToolError>>, ToolError> {
+    let topic = |name: &String| MetadataRequestTopic::default().with_name(Some(topic_name(name)));
+    let request = MetadataRequest::default()
+        .with_topics(Some(topics.iter().map(topic).collect()))
+        .with_allow_auto_topic_creation(false)
+        .with_include_topic_authorized_operations(true);
+    let mut results = BTreeMap::new();
+    for found in cluster.call(&request).await?.topics {
+        let name = client::leaders::name(&found).to_string();
+        let subject = format!("topic {name}");
+        let right =
+            require(found.topic_authorized_operations, operation, ErrorCode::TopicAuthorizationFailed, &subject);
+        results.insert(name, error::check(found.error_code, Some(&subject)).and(right));
     }
-    let request = DescribeGroupsRequest::default().with_groups(vec![GroupId(string(group))]);
-    let request = request.with_include_authorized_operations(true);
-    let code = |response: &DescribeGroupsResponse| response.groups.first().map_or(0, |group| group.error_code);
-    let response = cluster.call_coordinator(CoordinatorType::Group, group, &request, code).await?;
-    let operations = response.groups.first().map_or(NOT_REPORTED, |group| group.authorized_operations);
-    require(operations, operation, ErrorCode::GroupAuthorizationFailed, &format!("group {group}"))
+    Ok(results)
+}
+
+/// Checks that the client may perform an operation on a group, as far as its coordinator has reported the rights.
+///
+/// # Errors
+/// The client lacks the right.
+pub fn on_group(group: &ListedGroup, operation: AclOperation) -> Result<(), ToolError> {
+    let operations = group.operations.unwrap_or(NOT_REPORTED);
+    require(operations, operation, ErrorCode::GroupAuthorizationFailed, &format!("group {}", group.name))
 }
 
 /// The value of `authorized_operations` if the broker has not filled it in.

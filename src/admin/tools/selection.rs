@@ -1,6 +1,6 @@
 //! The partitions that a command works on.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use client::cluster::Cluster;
 use client::leaders::{name, topics};
@@ -49,11 +49,14 @@ pub async fn select(
         return Ok(BTreeSet::new());
     }
     let topics = topics(cluster, &names.into_iter().collect::<Vec<_>>()).await?;
+    let mut by_name = BTreeMap::new();
+    for found in &topics {
+        by_name.insert(name(found), found.partitions.iter().map(|it| it.partition_index).collect_set());
+    }
     let mut selected = BTreeSet::new();
     for TopicPartitions { topic, partitions } in arguments {
-        let found = topics.iter().filter(|found| *name(found) == **topic).flat_map(|found| &found.partitions);
-        let existing: Vec<i32> = found.map(|partition| partition.partition_index).collect();
-        for partition in partitions.as_ref().unwrap_or(&existing) {
+        let existing = by_name.entry(topic.as_str().into()).or_default();
+        for partition in &partitions.clone().unwrap_or_else(|| existing.iter().copied().collect()) {
             let partition = TopicPartition::new(topic.as_str(), *partition);
             if !existing.contains(&partition.partition.0) {
                 let message = format!("partition {partition} does not exist");

@@ -21,7 +21,7 @@ async fn the_time_lag_is_the_age_of_the_first_unread_record() {
     // Write a batch larger than the console's per-partition fetch size. The console should still read the timestamps.
     write(&mut cluster, "orders", &[("key", &*"x".repeat(10_000)); 6]).await;
     // The timestamps are an hour apart, and the last one is the current time.
-    for (offset, lag, time) in [(0, 6, "5 h"), (2, 4, "3 h"), (6, 0, "–")] {
+    for (offset, lag, time) in [(0, 6, "5 h"), (2, 4, "3 h"), (6, 0, "0 s")] {
         commit(&mut cluster, offset).await;
         let (_, page) = get(&console, request("/group", &[("name", "billing")], None)).await;
         assert!(page.contains(&format!(">{lag}</td><td class=\"number\">{time}</td>")), "{page}");
@@ -115,6 +115,36 @@ async fn committed_offsets_are_not_taken_for_records_with_a_schema() {
     for path in ["/records", "/record"] {
         let (_, page) = get(&console, request(path, &place, None)).await;
         assert!(page.contains(r"billing\x00\x06orders") && !page.to_lowercase().contains("schema "), "{page}");
+    }
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_topic_that_the_login_may_not_read_does_not_hide_the_time_lag_of_another() {
+    let settings = [("offsets.topic.num.partitions", "1"), ("ottla.group.stall.ms", "2000")];
+    let (_dir, running, console) = start(&[&SECURED[..], &settings].concat()).await;
+    let mut root = connect_as(&console, "root").await;
+    for topic in ["orders", "salaries"] {
+        write(&mut root, topic, &[("key", "value"); 6]).await;
+    }
+    for line in [
+        "acl add --allow-principal=User:alice --operation=Describe --topic=salaries --group=billing",
+        "acl add --allow-principal=User:alice --operation=Read --topic=orders",
+        "group seek billing orders salaries --to-earliest",
+    ] {
+        let words = Vec::from_iter(line.split(' ').map(str::to_owned));
+        assert!(!tools::queries::run(connect_as(&console, "root").await, &words).await.unwrap().has_failures());
+    }
+    // The record tells the age in one topic, and the coordinator's estimate in the other.
+    let cells = [">6</td><td class=\"number\">5 h</td>", ">6</td><td class=\"number\">at least "];
+    let deadline = host::clock::monotonic().plus_ms(60_000);
+    loop {
+        let (_, page) = users::as_user(&console, "alice", request("/group", &[("name", "billing")], None)).await;
+        if cells.iter().all(|cell| page.contains(cell)) {
+            break;
+        }
+        assert!(host::clock::monotonic() < deadline, "{page}");
+        host::task::sleep(Duration::from_millis(100)).await;
     }
     running.stop().await.unwrap();
 }

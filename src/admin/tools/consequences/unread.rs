@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use client::ClientError;
 use client::cluster::Cluster;
+use client::leaders::Results;
 use model::acl::AclOperation;
 use model::{ErrorCode, TopicName, TopicPartition};
 use sorting::Collect as _;
 
 use super::extent::Removed;
-use crate::error::ToolError;
-use crate::group::{describe, lag, list, share};
+use crate::group::{list, members, offsets, share};
 use crate::inventory::cluster_rights;
 
 /// The next offset to read, by topic, group and partition.
@@ -38,12 +39,9 @@ pub async fn groups(cluster: &mut Cluster, removed: &BTreeMap<TopicPartition, Re
         return None;
     }
     let (shares, others): (Vec<_>, Vec<_>) = groups.iter().partition(|group| group.is_share());
-    let mut found = Vec::new();
-    for (group, offsets) in lag::committed_offsets(cluster, &others).await {
-        found.push((group, offsets.map_err(ToolError::from)));
-    }
-    for group in shares {
-        found.push((group, start_offsets(cluster, &group.name, &topics).await));
+    let mut found = offsets::committed(cluster, &others).await;
+    for (group, progress) in share::progress(cluster, &shares).await {
+        found.insert(group, progress.and_then(|progress| start_offsets(progress, &topics)));
     }
     for (group, offsets) in found {
         let offsets = match offsets {
@@ -58,20 +56,19 @@ pub async fn groups(cluster: &mut Cluster, removed: &BTreeMap<TopicPartition, Re
         for (partition, offset) in offsets {
             if topics.contains(&partition.topic) {
                 let of_topic = all.entry(partition.topic).or_default();
-                of_topic.entry(group.name.clone()).or_default().insert(partition.partition.0, offset);
+                of_topic.entry(group.clone()).or_default().insert(partition.partition.0, offset);
             }
         }
     }
     // A group also reads the topics that are assigned to its members, even before it has committed for them.
-    for group in others.into_iter().filter(|group| !group.is_empty()) {
-        let has_offsets = |topic: &&TopicName| all.get(*topic).is_some_and(|groups| groups.contains_key(&group.name));
-        if topics.iter().all(has_offsets) {
-            continue;
-        }
-        match describe::assigned(cluster, group).await {
-            Ok(assigned) => {
-                for partition in assigned.into_iter().filter(|partition| topics.contains(&partition.topic)) {
-                    all.entry(partition.topic).or_default().entry(group.name.clone()).or_default();
+    let has_offsets = |group: &str, topic: &TopicName| all.get(topic).is_some_and(|groups| groups.contains_key(group));
+    let mut active = others;
+    active.retain(|group| !group.is_empty() && !topics.iter().all(|topic| has_offsets(&group.name, topic)));
+    for (group, membership) in members::of(cluster, &active, false).await.ok()? {
+        match membership {
+            Ok(membership) => {
+                for partition in membership.assigned().filter(|partition| topics.contains(&partition.topic)) {
+                    all.entry(partition.topic.clone()).or_default().entry(group.clone()).or_default();
                 }
             }
             Err(error) if error.is(ErrorCode::GroupIdNotFound) => {}
@@ -82,13 +79,12 @@ pub async fn groups(cluster: &mut Cluster, removed: &BTreeMap<TopicPartition, Re
     Some(Groups { positions: all, is_complete })
 }
 
-async fn start_offsets(
-    cluster: &mut Cluster,
-    group: &str,
+fn start_offsets(
+    progress: Results<share::Progress>,
     topics: &BTreeSet<&TopicName>,
-) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
+) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
     let mut offsets = BTreeMap::new();
-    for (partition, progress) in share::progress(cluster, group).await? {
+    for (partition, progress) in progress {
         if topics.contains(&partition.topic) {
             offsets.insert(partition, progress?.start_offset);
         }

@@ -1,13 +1,18 @@
 //! `ottla group delete` and `ottla group delete-offsets`.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use client::cluster::{Cluster, CoordinatorType};
+use client::error::check;
 use client::leaders::by_topic;
 use client::protocol::{string, topic_name};
 use kafka_protocol::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
-use kafka_protocol::messages::{DeleteGroupsRequest, GroupId, OffsetDeleteRequest};
+use kafka_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse, GroupId, OffsetDeleteRequest};
 use model::acl::AclOperation;
 use model::{ErrorCode, TopicPartition};
+use sorting::Collect as _;
 
+use super::coordinators::{Coordinators, ids};
 use super::list::ListedGroup;
 use super::{describe, list, share};
 use crate::changes::Changes;
@@ -20,9 +25,9 @@ use crate::selection::{self, TopicPartitions};
 /// The options of `ottla group delete`.
 #[derive(Debug, clap::Args)]
 pub struct DeleteArgs {
-    /// The names of the groups.
+    /// Groups, or patterns such as 'test-*'. If a group has exactly that name, only that group is meant.
     #[arg(required = true, value_name = "GROUP", add = completion::groups())]
-    groups: Vec<String>,
+    pub(super) groups: Vec<String>,
     /// Only checks whether the groups exist and have no members.
     #[arg(long)]
     dry_run: bool,
@@ -46,29 +51,32 @@ pub struct DeleteOffsetsArgs {
 
 pub async fn delete(cluster: &mut Cluster, args: &DeleteArgs) -> Result<Report, ToolError> {
     let mut changes = Changes::new(args.dry_run);
-    for group in &args.groups {
-        if args.dry_run {
-            changes.add(group, check_delete(cluster, group).await);
-            continue;
+    let mut results = BTreeMap::new();
+    if args.dry_run {
+        for (name, found) in list::find_all(cluster, &args.groups).await? {
+            results.insert(name, found.map_err(ToolError::from).and_then(check_delete));
         }
-        let request = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(string(group))]);
-        let code = |response: &kafka_protocol::messages::DeleteGroupsResponse| {
-            response.results.first().map_or(0, |result| result.error_code)
+    } else {
+        let request = |names: &[String]| DeleteGroupsRequest::default().with_groups_names(ids(names));
+        let entries = |response: DeleteGroupsResponse| {
+            response.results.iter().map(|it| (it.group_id.to_string(), check(it.error_code, None))).collect_map()
         };
-        let response = cluster.call_coordinator(CoordinatorType::Group, group, &request, code).await;
-        changes.add(group, response.map_err(ToolError::from).and_then(|response| error::check(code(&response), None)));
+        for (name, result) in Coordinators::find(cluster, &args.groups).await?.call(cluster, request, entries).await {
+            results.insert(name, result.map_err(ToolError::from));
+        }
+    }
+    for name in &args.groups {
+        if let Some(result) = results.remove(name) {
+            changes.add(name, result);
+        }
     }
     Ok(changes.report("deleted"))
 }
 
-async fn check_delete(cluster: &mut Cluster, group: &str) -> Result<(), ToolError> {
-    let code = match list::find(cluster, group).await? {
-        None => ErrorCode::GroupIdNotFound,
-        Some(group) if group.is_empty() => ErrorCode::None,
-        Some(_) => ErrorCode::NonEmptyGroup,
-    };
-    rights::on_group(cluster, group, AclOperation::Delete).await?;
-    error::check(code.code(), None)
+fn check_delete(found: Option<ListedGroup>) -> Result<(), ToolError> {
+    let Some(group) = found else { return error::check(ErrorCode::GroupIdNotFound.code(), None) };
+    rights::on_group(&group, AclOperation::Delete)?;
+    if group.is_empty() { Ok(()) } else { error::check(ErrorCode::NonEmptyGroup.code(), None) }
 }
 
 pub async fn delete_offsets(cluster: &mut Cluster, args: &DeleteOffsetsArgs) -> Result<Report, ToolError> {
@@ -79,12 +87,17 @@ pub async fn delete_offsets(cluster: &mut Cluster, args: &DeleteOffsetsArgs) -> 
     let mut changes = Changes::new(args.dry_run);
     if args.dry_run {
         let groups = describe::groups(cluster, std::slice::from_ref(&args.group)).await?;
-        rights::on_group(cluster, &args.group, AclOperation::Delete).await?;
+        let mut subscribed = BTreeSet::new();
+        for group in &groups {
+            rights::on_group(&group.group, AclOperation::Delete)?;
+            subscribed.extend(group.offsets.iter().filter(|it| it.member.is_some()).map(|it| it.topic.as_str()));
+        }
+        let topics = Vec::from_iter(by_topic(&selected).keys().map(ToString::to_string));
+        let mut rights = rights::on_topics(cluster, &topics, AclOperation::Read).await?;
         for (topic, partitions) in by_topic(&selected) {
-            let mut offsets = groups.iter().flat_map(|group| &group.offsets);
-            let result = match offsets.any(|offset| *offset.topic == *topic && offset.member.is_some()) {
+            let result = match subscribed.contains(&*topic) {
                 true => error::check(ErrorCode::GroupSubscribedToTopic.code(), None),
-                false => rights::on_topic(cluster, &topic, AclOperation::Read).await,
+                false => rights.remove(&*topic).unwrap_or(Ok(())),
             };
             for partition in partitions {
                 changes.add(TopicPartition::new(topic.clone(), partition).to_string(), result.clone());
@@ -123,8 +136,7 @@ async fn delete_share_offsets(
     group.require_empty()?;
     let mut changes = Changes::new(args.dry_run);
     if args.dry_run {
-        for topic in topics {
-            let result = rights::on_topic(cluster, &topic, AclOperation::Read).await;
+        for (topic, result) in rights::on_topics(cluster, &topics, AclOperation::Read).await? {
             changes.add(topic, result);
         }
     } else {

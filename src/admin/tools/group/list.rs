@@ -3,16 +3,18 @@
 use std::collections::BTreeMap;
 
 use client::cluster::{Cluster, CoordinatorType};
-use client::protocol::string;
+use client::error::check;
+use client::leaders;
 use host::task::compiled_once;
-use kafka_protocol::messages::{
-    DescribeGroupsRequest, DescribeGroupsResponse, GroupId, ListGroupsRequest, ListGroupsResponse,
-};
+use kafka_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse, ListGroupsRequest, ListGroupsResponse};
 use model::ErrorCode;
 use serde::Serialize;
-use sorting::Order as _;
+use sorting::{Collect as _, Order as _};
 
-use crate::error::{self, ToolError};
+use super::coordinators::{ByGroup, Coordinators, ids, take};
+use super::lag::{self, Amount};
+use crate::completion;
+use crate::error::ToolError;
 use crate::options::is_selected;
 use crate::report::{Report, Table};
 
@@ -25,7 +27,10 @@ pub struct ListArgs {
     /// Only groups of these types: classic, consumer, share or streams.
     #[arg(long, value_name = "TYPE", value_delimiter = ',')]
     r#type: Vec<String>,
-    /// Also shows the total lag of each group.
+    /// Only groups that have offsets or assigned partitions in this topic, with their lag in it.
+    #[arg(long, add = completion::topics())]
+    topic: Option<String>,
+    /// Also shows the lag of each group, in records and in seconds.
     #[arg(long)]
     lag: bool,
 }
@@ -35,13 +40,17 @@ pub struct ListArgs {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct GroupList {
     groups: Vec<ListedGroup>,
-    /// The total lag of each group that has offsets, by name; null if it is not known. Only with `--lag`.
+    /// The total lag of each group that has offsets or assigned partitions, by name; null if a part of it is unknown.
+    /// Only with `--lag` or `--topic`.
     #[serde(skip_serializing_if = "Option::is_none")]
     lags: Option<BTreeMap<String, Option<i64>>>,
+    /// For the same groups, how long the oldest unread record has been waiting; null if that is unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lag_seconds: Option<BTreeMap<String, Option<Amount>>>,
 }
 
 /// A group.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ListedGroup {
     /// The name.
@@ -55,6 +64,10 @@ pub struct ListedGroup {
     /// The node id of the coordinator.
     #[serde(skip)]
     pub coordinator: i32,
+    /// The client's `authorized_operations`, if the group was looked up by name. DescribeGroups reports them only for
+    /// classic groups.
+    #[serde(skip)]
+    pub operations: Option<i32>,
 }
 
 impl ListedGroup {
@@ -69,7 +82,7 @@ impl ListedGroup {
     }
 
     /// Fails if the group has members.
-    pub(super) fn require_empty(&self) -> Result<(), ToolError> {
+    pub(crate) fn require_empty(&self) -> Result<(), ToolError> {
         if self.is_empty() {
             return Ok(());
         }
@@ -82,20 +95,30 @@ pub async fn list(cluster: &mut Cluster, args: &ListArgs) -> Result<Report, Tool
     cluster.accept_partial_results();
     let mut groups = groups(cluster).await?;
     groups.retain(|group| is_selected(&group.state, &args.state) && is_selected(&group.r#type, &args.r#type));
-    let lags = if args.lag { Some(super::lag::lags(cluster, &groups, None).await?) } else { None };
-    let titles = ["GROUP", "TYPE", "STATE", "PROTOCOL"];
-    let mut table =
-        if args.lag { Table::new(["GROUP", "TYPE", "STATE", "PROTOCOL", "LAG"]) } else { Table::new(titles) };
-    for ListedGroup { name, r#type, state, protocol, .. } in groups.clone() {
-        match lags.as_ref().map(|lags| lags.get(&name)) {
-            None => table.row([name, r#type, state, protocol]),
-            Some(lag) => {
-                let lag = lag.map(|lag| lag.map_or("unknown".to_owned(), |lag| lag.to_string()));
-                table.row([name, r#type, state, protocol, lag.unwrap_or_default()]);
-            }
-        }
+    let shows_lag = args.lag || args.topic.is_some();
+    let mut table = Table::new(["GROUP", "TYPE", "STATE", "PROTOCOL"]);
+    let mut lags = BTreeMap::new();
+    if shows_lag {
+        table.add_columns(["LAG", "SECONDS"]);
+        lags = lag::lags(cluster, &groups, args.topic.as_deref()).await?;
     }
-    Ok(Report::new(table.to_string(), &GroupList { groups, lags }))
+    if let Some(topic) = &args.topic {
+        // Fail for a misspelt topic, which would otherwise seem to have no readers.
+        leaders::topics(cluster, std::slice::from_ref(topic)).await?;
+        groups.retain(|group| lags.contains_key(&group.name));
+    }
+    for ListedGroup { name, r#type, state, protocol, .. } in groups.clone() {
+        let lag = lags.get(&name);
+        let records = lag.map(|lag| lag.records.to_string());
+        let seconds = lag.and_then(|lag| lag.seconds).map(|seconds| seconds.to_string());
+        table.row([name, r#type, state, protocol, records.unwrap_or_default(), seconds.unwrap_or_default()]);
+    }
+    let mut list = GroupList { groups, lags: None, lag_seconds: None };
+    if shows_lag {
+        list.lags = Some(lags.iter().map(|(name, lag)| (name.clone(), lag.records.complete())).collect_map());
+        list.lag_seconds = Some(lags.iter().map(|(name, lag)| (name.clone(), lag.seconds)).collect_map());
+    }
+    Ok(Report::new(table.to_string(), &list))
 }
 
 /// Returns the groups of all coordinators, sorted by name.
@@ -116,20 +139,55 @@ pub async fn groups(cluster: &mut Cluster) -> Result<Vec<ListedGroup>, ToolError
 /// # Errors
 /// The coordinator is not available, or the client may not describe the group.
 pub async fn find(cluster: &mut Cluster, name: &str) -> Result<Option<ListedGroup>, ToolError> {
-    let kind = CoordinatorType::Group;
-    if !cluster.has_coordinators(kind).await? {
-        return Ok(None);
+    Ok(take(&mut find_all(cluster, &[name.to_owned()]).await?, name)?)
+}
+
+/// Works like [`find`] for many groups, and returns the result for each.
+///
+/// # Errors
+/// No broker responds.
+#[compiled_once]
+pub async fn find_all(cluster: &mut Cluster, names: &[String]) -> Result<ByGroup<Option<ListedGroup>>, ToolError> {
+    if !cluster.has_coordinators(CoordinatorType::Group).await? {
+        return Ok(names.iter().map(|name| (name.clone(), Ok(None))).collect_map());
     }
     // ListGroups does not tell whether a broker coordinates a group. Only a request that names the group does.
-    let describe = DescribeGroupsRequest::default().with_groups(vec![GroupId(string(name))]);
-    let code = |response: &DescribeGroupsResponse| response.groups.first().map_or(0, |group| group.error_code);
-    let (id, described) = cluster.call_coordinator_resending(true, kind, name, &describe, code).await?;
-    if code(&described) != ErrorCode::GroupIdNotFound.code() {
-        error::check(code(&described), Some(&format!("group {name}")))?;
+    let mut coordinators = Coordinators::find(cluster, names).await?;
+    let request = |names: &[String]| {
+        DescribeGroupsRequest::default().with_groups(ids(names)).with_include_authorized_operations(true)
+    };
+    let described = coordinators.call(cluster, request, authorized_operations).await;
+    let answered = described.iter().filter(|(_, result)| result.is_ok());
+    let brokers = Vec::from_iter(answered.filter_map(|(name, _)| coordinators.id(name)).collect_set());
+    let mut lists = BTreeMap::new();
+    for (id, response) in cluster.call_each(brokers, &ListGroupsRequest::default(), |it| it.error_code).await {
+        lists.insert(id, response.map(|response| listed(id, response).map(|it| (it.name.clone(), it)).collect_map()));
     }
-    let response = cluster.call_until_loaded(id, &ListGroupsRequest::default(), |it| it.error_code).await?;
-    error::check(response.error_code, Some(&format!("broker {id}")))?;
-    Ok(listed(id, response).find(|group| group.name == name))
+    let mut all = ByGroup::new();
+    for (name, operations) in described {
+        let list = coordinators.id(&name).and_then(|id| lists.get_mut(&id));
+        let found = operations.and_then(|operations| match list {
+            Some(Ok(list)) => Ok(list.remove(&name).map(|group| ListedGroup { operations: Some(operations), ..group })),
+            Some(Err(error)) => Err(error.clone()),
+            None => Ok(None),
+        });
+        all.insert(name, found);
+    }
+    Ok(all)
+}
+
+fn authorized_operations(response: DescribeGroupsResponse) -> ByGroup<i32> {
+    let mut all = ByGroup::new();
+    for group in response.groups {
+        let name = group.group_id.to_string();
+        let mut result = Ok(());
+        // This API does not find the groups of the newer types either.
+        if group.error_code != ErrorCode::GroupIdNotFound.code() {
+            result = check(group.error_code, Some(&format!("group {name}")));
+        }
+        all.insert(name, result.map(|()| group.authorized_operations));
+    }
+    all
 }
 
 fn listed(coordinator: i32, response: ListGroupsResponse) -> impl Iterator<Item = ListedGroup> {
@@ -140,5 +198,6 @@ fn listed(coordinator: i32, response: ListGroupsResponse) -> impl Iterator<Item 
         state: group.group_state.to_string(),
         protocol: group.protocol_type.to_string(),
         coordinator,
+        operations: None,
     })
 }

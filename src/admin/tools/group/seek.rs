@@ -4,22 +4,31 @@ mod target;
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 
-use client::cluster::Cluster;
+use client::ClientError;
+use client::cluster::{Cluster, CoordinatorType};
 use client::consumer::offsets;
-use client::leaders;
-use model::TopicPartition;
+use client::leaders::{self, Results};
 use model::acl::AclOperation;
+use model::{ErrorCode, TopicPartition};
 use serde::Serialize;
+use sorting::Collect as _;
 
+use super::coordinators::take;
 use super::list::{self, ListedGroup};
-use super::share;
+use super::{members, share};
 use crate::completion;
 use crate::error::{ErrorReport, ToolError};
-use crate::report::{DRY_RUN, Report, Table};
+use crate::report::{DRY_RUN, Report, Table, note};
 use crate::rights;
 use crate::selection::{self, TopicPartitions};
 use target::Target;
+
+/// How often `--wait` looks at the group. An application may be down for less than a second.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The size of the records of one commit. It is just below the default `max.message.bytes` of `__consumer_offsets`.
+const MAX_COMMIT_BYTES: usize = 1_000_000;
 
 /// The options of `ottla group seek`.
 #[derive(Debug, clap::Args)]
@@ -37,7 +46,12 @@ pub struct SeekArgs {
     /// Creates the group as a share group if it does not exist.
     #[arg(long)]
     share: bool,
-    /// Shows the new offsets and changes nothing.
+    /// Waits until the group has no members, and then computes and commits the offsets.
+    ///
+    /// Start this command, and then restart the application. All its instances must be down at the same moment.
+    #[arg(long, conflicts_with = "export")]
+    wait: bool,
+    /// Shows the new offsets and changes nothing. The group may have members.
     #[arg(long)]
     dry_run: bool,
     /// Prints the new offsets in the CSV format that `--from-file` reads, and changes nothing.
@@ -52,6 +66,8 @@ pub struct NewOffsets {
     group: String,
     /// True if nothing was changed, because of `--dry-run` or `--export`.
     is_dry_run: bool,
+    /// True if the group has members, which only `--dry-run` and `--export` allow.
+    has_members: bool,
     offsets: Vec<NewOffset>,
 }
 
@@ -69,63 +85,183 @@ struct NewOffset {
     error: Option<ErrorReport>,
 }
 
+/// The offsets of a group before and after a reset.
+struct Plan {
+    /// The group, if it exists.
+    group: Option<ListedGroup>,
+    old: Offsets,
+    new: Offsets,
+}
+
+type Offsets = BTreeMap<TopicPartition, i64>;
+
 pub async fn seek(cluster: &mut Cluster, args: &SeekArgs) -> Result<Report, ToolError> {
-    let is_dry_run = args.dry_run || args.export;
-    let found = list::find(cluster, &args.group).await?;
-    if let Some(group) = &found {
-        if args.share && !group.is_share() {
+    // Read the file only once, because it may be a pipe.
+    let listed = args.target.listed_offsets(&args.group)?;
+    let mut plan = Plan::make(cluster, args, listed.as_ref()).await?;
+    if args.dry_run || (args.wait && plan.running_group().is_some()) {
+        // With `--wait`, a missing right should show before the application is stopped.
+        plan.check_rights(cluster).await?;
+    }
+    if args.dry_run || args.export {
+        return Ok(plan.report(args, Results::new()));
+    }
+    loop {
+        if let Some(group) = plan.running_group() {
+            if !args.wait {
+                let message = format!("group {} is {}: stop its members first, or add --wait", group.name, group.state);
+                return Err(ToolError::kafka(ErrorCode::NonEmptyGroup, message));
+            }
+            note(format!("waiting until group {} has no members: stop or restart the application", group.name));
+            wait_until_empty(cluster, group).await?;
+        } else {
+            let results = plan.commit(cluster, args).await?;
+            // A member may have joined first. Try again only if no offset has moved, or a shift would be made twice.
+            let is_too_late = results.values().all(|result| result.as_ref().is_err_and(is_refused_for_members));
+            if !(args.wait && is_too_late) {
+                return Ok(plan.report(args, results));
+            }
+            host::task::sleep(POLL_INTERVAL).await;
+        }
+        plan = Plan::make(cluster, args, listed.as_ref()).await?;
+    }
+}
+
+fn is_refused_for_members(error: &ClientError) -> bool {
+    [ErrorCode::UnknownMemberId, ErrorCode::RebalanceInProgress, ErrorCode::NonEmptyGroup]
+        .iter()
+        .any(|it| error.is(*it))
+}
+
+/// Returns once the group has no members, is deleted, or has changed its type.
+async fn wait_until_empty(cluster: &mut Cluster, group: &ListedGroup) -> Result<(), ToolError> {
+    let mut group = group.clone();
+    loop {
+        host::task::sleep(POLL_INTERVAL).await;
+        group.coordinator = cluster.coordinator(CoordinatorType::Group, &group.name).await?;
+        match take(&mut members::of(cluster, &[&group], false).await?, &group.name) {
+            Ok(membership) if membership.members.is_empty() => return Ok(()),
+            Ok(_) => {}
+            Err(error) if error.is(ErrorCode::GroupIdNotFound) => return Ok(()),
+            Err(error) => return Err(error.into()),
+        }
+    }
+}
+
+impl Plan {
+    async fn make(cluster: &mut Cluster, args: &SeekArgs, listed: Option<&Offsets>) -> Result<Self, ToolError> {
+        let group = list::find(cluster, &args.group).await?;
+        if let Some(group) = &group
+            && args.share
+            && !group.is_share()
+        {
             return Err(ToolError::Usage(format!("--share: group {} is a {} group", group.name, group.r#type)));
         }
-        group.require_empty()?;
-    }
-    let is_share = args.share || found.as_ref().is_some_and(ListedGroup::is_share);
-    let committed = current_offsets(cluster, &args.group, found.as_ref()).await?;
-    let selected = match args.partitions.as_slice() {
-        [] => None,
-        arguments => Some(selection::select(cluster, arguments).await?),
-    };
-    let new = args.target.offsets(cluster, &args.group, selected, &committed).await?;
-    if new.is_empty() {
-        return Err(ToolError::Usage("the group has no committed offsets: specify the topics".into()));
-    }
-    if args.dry_run {
-        rights::on_group(cluster, &args.group, AclOperation::Read).await?;
-        for topic in leaders::by_topic(new.keys()).keys() {
-            rights::on_topic(cluster, topic, AclOperation::Read).await?;
+        let old = current_offsets(cluster, &args.group, group.as_ref()).await?;
+        let selected = match args.partitions.as_slice() {
+            [] => None,
+            arguments => Some(selection::select(cluster, arguments).await?),
+        };
+        let new = args.target.offsets(cluster, listed, selected, &old).await?;
+        if new.is_empty() {
+            return Err(ToolError::Usage("the group has no committed offsets: specify the topics".into()));
         }
+        Ok(Self { group, old, new })
     }
-    let mut results = match (is_dry_run, is_share) {
-        (true, _) => BTreeMap::new(),
-        (false, true) => share::seek(cluster, &args.group, &new).await?,
-        (false, false) => offsets::commit(cluster, &args.group, None, &new).await?,
-    };
-    let offset = |(partition, offset): (TopicPartition, i64)| NewOffset {
-        topic: partition.topic.to_string(),
-        partition: partition.partition.0,
-        old_offset: committed.get(&partition).copied(),
-        new_offset: offset,
-        error: results.remove(&partition).and_then(Result::err).as_ref().map(ErrorReport::from),
-    };
-    let offsets: Vec<NewOffset> = new.into_iter().map(offset).collect();
-    let has_failures = offsets.iter().any(|offset| offset.error.is_some());
-    let text = match (args.export, args.dry_run) {
-        (true, _) => csv(&offsets),
-        (false, true) => table(&offsets) + DRY_RUN,
-        (false, false) => table(&offsets),
-    };
-    Ok(Report::new(text, &NewOffsets { group: args.group.clone(), is_dry_run, offsets }).failed_if(has_failures))
+
+    /// Returns the group if it has members.
+    fn running_group(&self) -> Option<&ListedGroup> {
+        self.group.as_ref().filter(|group| !group.is_empty())
+    }
+
+    async fn check_rights(&self, cluster: &mut Cluster) -> Result<(), ToolError> {
+        if let Some(group) = &self.group {
+            rights::on_group(group, AclOperation::Read)?;
+        }
+        let topics = Vec::from_iter(leaders::by_topic(self.new.keys()).keys().map(ToString::to_string));
+        rights::on_topics(cluster, &topics, AclOperation::Read).await?.into_values().collect()
+    }
+
+    async fn commit(&self, cluster: &mut Cluster, args: &SeekArgs) -> Result<Results<()>, ToolError> {
+        let all_fail = |offsets: &Offsets, error: ClientError| {
+            offsets.keys().map(|partition| (partition.clone(), Err(error.clone()))).collect_map()
+        };
+        if args.share || self.group.as_ref().is_some_and(ListedGroup::is_share) {
+            return match share::seek(cluster, &args.group, &self.new).await {
+                Err(error) if is_refused_for_members(&error) => Ok(all_fail(&self.new, error)),
+                results => Ok(results?),
+            };
+        }
+        let mut results = Results::new();
+        let mut failure = None;
+        for piece in pieces(&args.group, &self.new) {
+            if failure.is_none() {
+                match offsets::commit(cluster, &args.group, None, &piece).await {
+                    Ok(committed) => results.extend(committed),
+                    Err(error) if results.is_empty() => return Err(error.into()),
+                    // Go on to the report, which must say which offsets have moved.
+                    Err(error) => failure = Some(error),
+                }
+            }
+            if let Some(error) = &failure {
+                results.extend(all_fail(&piece, error.clone()));
+            }
+        }
+        Ok(results)
+    }
+
+    fn report(&self, args: &SeekArgs, mut results: Results<()>) -> Report {
+        let offset = |(partition, offset): (&TopicPartition, &i64)| NewOffset {
+            topic: partition.topic.to_string(),
+            partition: partition.partition.0,
+            old_offset: self.old.get(partition).copied(),
+            new_offset: *offset,
+            error: results.remove(partition).and_then(Result::err).as_ref().map(ErrorReport::from),
+        };
+        let offsets: Vec<NewOffset> = self.new.iter().map(offset).collect();
+        let has_failures = offsets.iter().any(|offset| offset.error.is_some());
+        let text = match (args.export, args.dry_run) {
+            (true, _) => csv(&offsets),
+            (false, true) => table(&offsets) + DRY_RUN,
+            (false, false) => table(&offsets),
+        };
+        let has_members = self.running_group().is_some();
+        let mut warnings = Vec::new();
+        if has_members && !args.export && !args.wait {
+            warnings.push(format!("group {} has members: its offsets can be reset only while it has none", args.group));
+        }
+        let is_dry_run = args.dry_run || args.export;
+        let output = NewOffsets { group: args.group.clone(), is_dry_run, has_members, offsets };
+        Report::new(text, &output).with_warnings(warnings).failed_if(has_failures)
+    }
+}
+
+/// Splits offsets into commits that are small enough. A coordinator writes each commit as one batch.
+fn pieces(group: &str, offsets: &Offsets) -> Vec<Offsets> {
+    /// An upper bound on the size of an offset's record, without the names of the group and the topic.
+    const RECORD_BYTES: usize = 64;
+    let mut pieces = Vec::new();
+    let mut piece = Offsets::new();
+    let mut bytes = 0;
+    for (partition, offset) in offsets {
+        let record_bytes = group.len() + partition.topic.len() + RECORD_BYTES;
+        if bytes + record_bytes > MAX_COMMIT_BYTES {
+            pieces.push(std::mem::take(&mut piece));
+            bytes = 0;
+        }
+        piece.insert(partition.clone(), *offset);
+        bytes += record_bytes;
+    }
+    pieces.push(piece);
+    pieces
 }
 
 /// Returns the committed offsets of a group, or the start offsets of a share group. `found` is the group's entry in the
 /// list of groups, if the group exists.
-async fn current_offsets(
-    cluster: &mut Cluster,
-    name: &str,
-    found: Option<&ListedGroup>,
-) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
-    match found.is_some_and(ListedGroup::is_share) {
-        true => share::start_offsets(cluster, name).await,
-        false => Ok(offsets::committed(cluster, name).await?),
+async fn current_offsets(cluster: &mut Cluster, name: &str, found: Option<&ListedGroup>) -> Result<Offsets, ToolError> {
+    match found {
+        Some(group) if group.is_share() => share::start_offsets(cluster, group).await,
+        _ => Ok(offsets::committed(cluster, name).await?),
     }
 }
 

@@ -1,14 +1,21 @@
 //! Requests to the coordinators of groups and transactions.
 
+use std::collections::BTreeMap;
+
 use host::task::compiled_once;
+use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{FindCoordinatorRequest, MetadataRequest, MetadataResponse};
 use model::ErrorCode;
+use sorting::Collect as _;
 use wire::client::{AnyRequest, AnyResponse, ClientRequest};
 
 use super::{Address, Cluster, OfResponse};
 use crate::error::{self, ClientError};
 use crate::protocol::{string, topic_name};
+
+/// The most keys in one FindCoordinator request.
+const KEYS_PER_REQUEST: usize = 10_000;
 
 /// A kind of coordinator (`FindCoordinatorRequest.CoordinatorType`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,24 +115,70 @@ impl Cluster {
     /// No coordinator is available before the timeout, or the client is not authorized.
     #[compiled_once]
     pub async fn coordinator(&mut self, kind: CoordinatorType, key: &str) -> Result<i32, ClientError> {
-        let request =
-            FindCoordinatorRequest::default().with_key_type(kind as i8).with_coordinator_keys(vec![string(key)]);
+        let mut found = self.coordinators(kind, &[key.to_owned()]).await?;
+        found.remove(key).unwrap_or_else(|| Err(not_in_response()))
+    }
+
+    /// Works like [`Cluster::coordinator`] for many keys at once, and returns a result for each of them.
+    ///
+    /// # Errors
+    /// No broker responds.
+    #[compiled_once]
+    pub async fn coordinators(
+        &mut self,
+        kind: CoordinatorType,
+        keys: &[String],
+    ) -> Result<BTreeMap<String, Result<i32, ClientError>>, ClientError> {
         let retries = self.patience.start_retries();
-        loop {
-            let response = self.call(&request).await?;
-            let found = response.coordinators.first();
-            let found = found.ok_or_else(|| ClientError::Connection("the response has no coordinator".into()))?;
-            if found.error_code != ErrorCode::CoordinatorNotAvailable.code() {
-                error::check(found.error_code, found.error_message.as_deref())?;
-                self.brokers.insert(found.node_id.0, Address::advertised(&found.host, found.port)?);
-                return Ok(found.node_id.0);
+        let mut results = BTreeMap::new();
+        let mut pending = Vec::from_iter(keys.iter().collect_set());
+        while !pending.is_empty() {
+            let answers = self.find_coordinators(kind, &pending).await?;
+            for key in std::mem::take(&mut pending) {
+                let result = match answers.get(key) {
+                    None => Err(not_in_response()),
+                    Some(found) if found.error_code == ErrorCode::CoordinatorNotAvailable.code() => {
+                        pending.push(key);
+                        let noun = kind.noun();
+                        let topic = kind.topic();
+                        let message =
+                            format!("{noun} {key} has no coordinator: its partition of {topic} has no leader");
+                        Err(ClientError::kafka(ErrorCode::CoordinatorNotAvailable, message))
+                    }
+                    Some(found) => self.note_coordinator(found),
+                };
+                results.insert(key.clone(), result);
             }
-            if !self.patience.backs_off(retries).await {
-                let (noun, topic) = (kind.noun(), kind.topic());
-                let message = format!("{noun} {key} has no coordinator: its partition of {topic} has no leader");
-                return Err(ClientError::kafka(ErrorCode::CoordinatorNotAvailable, message));
+            if !pending.is_empty() && !self.patience.backs_off(retries).await {
+                break;
             }
         }
+        Ok(results)
+    }
+
+    async fn find_coordinators(
+        &mut self,
+        kind: CoordinatorType,
+        keys: &[&String],
+    ) -> Result<BTreeMap<String, Coordinator>, ClientError> {
+        // Before Kafka 3.0, a request has only one key (KIP-699).
+        let takes_many = self.supports(wire::ApiKey::FindCoordinator as i16, 4);
+        let mut answers = BTreeMap::new();
+        for keys in keys.chunks(if takes_many { KEYS_PER_REQUEST } else { 1 }) {
+            let keys = keys.iter().map(|key| string(key)).collect();
+            let request = FindCoordinatorRequest::default().with_key_type(kind as i8).with_coordinator_keys(keys);
+            for found in self.call(&request).await?.coordinators {
+                answers.insert(found.key.to_string(), found);
+            }
+        }
+        Ok(answers)
+    }
+
+    /// Remembers the address of a coordinator, and returns its node id.
+    fn note_coordinator(&mut self, found: &Coordinator) -> Result<i32, ClientError> {
+        error::check(found.error_code, found.error_message.as_deref())?;
+        self.brokers.insert(found.node_id.0, Address::advertised(&found.host, found.port)?);
+        Ok(found.node_id.0)
     }
 
     /// Sends a request to all coordinators of a kind concurrently, and returns their node ids and responses. `what`
@@ -170,4 +223,8 @@ impl Cluster {
         self.metadata(&MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(false))
             .await
     }
+}
+
+fn not_in_response() -> ClientError {
+    ClientError::Connection("the response has no coordinator".into())
 }

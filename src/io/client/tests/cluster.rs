@@ -24,7 +24,8 @@ async fn an_unreachable_coordinator_is_looked_up_again() {
             return encode(&OffsetDeleteResponse::default(), version);
         }
         let port = NEXT_PORT.swap(OPEN_PORT.load(Ordering::SeqCst), Ordering::SeqCst);
-        let coordinator = Coordinator::default().with_host(string("127.0.0.1")).with_port(port);
+        let coordinator =
+            Coordinator::default().with_key(string("billing")).with_host(string("127.0.0.1")).with_port(port);
         encode(&FindCoordinatorResponse::default().with_coordinators(vec![coordinator]), version)
     };
     let mut cluster = mock(&[], respond).await;

@@ -33,7 +33,7 @@ pub struct Target {
     /// Moves by this number of offsets, backwards if it is negative.
     #[arg(long, value_name = "NUMBER", allow_negative_numbers = true)]
     shift_by: Option<i64>,
-    /// Moves to the first record at or after this time, such as 2026-01-31T12:00:00; UTC unless it has a zone offset.
+    /// Moves to the first record at or after this time, such as '2026-01-31 12:00'; UTC unless it has a zone offset.
     #[arg(long, value_name = "TIME", value_parser = parse_datetime)]
     to_datetime: Option<i64>,
     /// Moves to the first record that is no older than this duration, such as 2h30m.
@@ -51,31 +51,40 @@ pub struct Target {
 }
 
 impl Target {
+    /// Returns the offsets that `--from-file` or `--to-offsets` lists for a group.
+    ///
+    /// # Errors
+    /// The file cannot be read, or the list is invalid.
+    pub fn listed_offsets(&self, group: &str) -> Result<Option<BTreeMap<TopicPartition, i64>>, ToolError> {
+        match (&self.from_file, &self.to_offsets) {
+            (Some(file), _) => read_file(file, group).map(Some),
+            (_, Some(list)) => parse_list(list, group).map(Some),
+            _ => Ok(None),
+        }
+    }
+
     /// Returns the new offsets, clamped to each partition's offset range (except with `--to-current`).
     ///
-    /// `selected` contains the partitions to reset. If it is `None`, the partitions are taken from `--from-file`,
-    /// `--to-offsets` or `--from-group`. Without those, they are taken from `committed`.
+    /// `selected` contains the partitions to reset. If it is `None`, the partitions are taken from `listed`, which
+    /// is the result of [`Target::listed_offsets`], or from `--from-group`. Without those, they are taken from
+    /// `committed`.
     ///
     /// # Errors
     /// A partition has no leader, or the chosen option needs a committed offset and the partition has none.
     pub async fn offsets(
         &self,
         cluster: &mut Cluster,
-        group: &str,
+        listed: Option<&BTreeMap<TopicPartition, i64>>,
         selected: Option<BTreeSet<TopicPartition>>,
         committed: &BTreeMap<TopicPartition, i64>,
     ) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
-        let source = match (&self.from_file, &self.to_offsets, &self.from_group) {
-            (Some(file), _, _) => Some(read_file(file, group)?),
-            (_, Some(list), _) => Some(parse_list(list, group)?),
-            (_, _, Some(other)) => {
-                let found = list::find(cluster, other).await?;
-                Some(current_offsets(cluster, other, found.as_ref()).await?)
-            }
-            _ => None,
-        };
-        let selected = selected.unwrap_or_else(|| source.as_ref().unwrap_or(committed).keys().cloned().collect_set());
-        let source = source.as_ref().unwrap_or(committed);
+        let mut of_other_group = None;
+        if let Some(other) = &self.from_group {
+            let found = list::find(cluster, other).await?;
+            of_other_group = Some(current_offsets(cluster, other, found.as_ref()).await?);
+        }
+        let source = listed.or(of_other_group.as_ref()).unwrap_or(committed);
+        let selected = selected.unwrap_or_else(|| source.keys().cloned().collect_set());
         let timestamp = match (self.to_datetime, self.by_duration) {
             (Some(time), _) => Some(time),
             (_, Some(duration)) => Some((now().0 - duration).max(0)),

@@ -1,0 +1,143 @@
+//! `ottla group`: the lag, resets of running groups, and commands for many groups.
+
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::process::Stdio;
+
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use super::groups::{printed, start, values, wait};
+use super::shell::Shell;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_lag_in_seconds_grows_and_a_topic_lists_its_groups() {
+    let shell = Shell::start(&[("ottla.group.stall.ms", "2000")]).await;
+    shell.ok("echo x | ottla produce t && echo x | ottla produce u");
+    shell.ok("ottla group seek old t --to-earliest; ottla group seek new t --to-latest; ottla group seek other u --to-latest");
+    // This estimate shows that the history of the partition has begun.
+    shell.until("ottla group describe old", |it| it.contains("lag in seconds: at least"));
+    assert!(shell.ok("ottla group describe new").ends_with("total lag: 0\nlag in seconds: 0\n"));
+    let since = host::clock::monotonic();
+    shell.ok("echo y | ottla produce t");
+    let list = || serde_json::from_str::<Value>(&shell.ok("ottla group list --topic t --json")).unwrap();
+    wait("a second of lag", async || list()["lag_seconds"]["new"]["value"].as_u64() >= Some(1)).await;
+    let listed = list();
+    assert_eq!(listed["lags"], json!({"old": 2, "new": 1}));
+    assert_eq!(listed["groups"].as_array().unwrap().len(), 2);
+    assert_eq!(listed["lag_seconds"]["old"]["is_lower_bound"], true);
+    assert_eq!(listed["lag_seconds"]["new"]["is_lower_bound"], false);
+    assert!(listed["lag_seconds"]["new"]["value"].as_u64().unwrap() <= since.elapsed_ms() / 1_000, "{listed}");
+    shell.fails("ottla group list --topic absent", "UNKNOWN_TOPIC_OR_PARTITION");
+    shell.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_lag_is_a_lower_bound_while_an_assigned_partition_has_records_but_no_commit() {
+    let (test, running) = start("45000").await;
+    let output = |line: &str| String::from_utf8(test.ottla(line).output().unwrap().stdout).unwrap();
+    let mut member = test.spawn("member", "consume orders --group readers --from-beginning");
+    wait("the assignment", async || output("group describe readers").contains("\norders  3")).await;
+    // Freeze the member, like an application that hangs before its first commit.
+    member.signal(Signal::STOP);
+    assert!(output("group describe readers").contains("total lag: 0\n"), "empty partitions should count as 0");
+    test.produce(0..1);
+    assert!(output("group describe readers").contains("total lag: at least 0\n"));
+    assert!(output("group describe readers --json").contains(r#""total_lag":null"#));
+    assert!(output("group list --lag").contains("at least 0"));
+    assert!(output("group list --topic orders --json").contains(r#""lags":{"readers":null}"#));
+    member.end(Signal::KILL);
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reset_waits_for_the_members_and_starts_from_their_last_commit() {
+    let (test, running) = start("45000").await;
+    let output = |line: &str| String::from_utf8(test.ottla(line).output().unwrap().stdout).unwrap();
+    let mut member = test.spawn("member", "consume orders --group readers --from-beginning");
+    test.produce(0..8);
+    wait("the commits", async || output("group seek readers --to-current --export").matches(",2\n").count() == 4).await;
+    assert!(output("group seek readers --to-earliest --dry-run --json").contains(r#""has_members":true"#));
+    assert!(output("group seek readers --to-earliest --json").contains("NON_EMPTY_GROUP"));
+
+    let mut seek = test.ottla("group seek readers --shift-by -1 --wait").stderr(Stdio::piped()).spawn().unwrap();
+    let mut notice = String::new();
+    BufReader::new(seek.stderr.as_mut().unwrap()).read_line(&mut notice).unwrap();
+    assert!(notice.starts_with("waiting until group readers has no members"), "{notice}");
+    test.produce(8..16);
+    assert_eq!(printed(&[&member], 16).await, values(0..16));
+    assert_eq!(member.end(Signal::TERM), Some(0));
+    assert!(seek.wait().unwrap().success());
+    let mut restarted = test.spawn("restarted", "consume orders --group readers");
+    assert_eq!(printed(&[&restarted], 4).await, values(12..16));
+    restarted.end(Signal::TERM);
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reset_that_exceeds_a_batch_is_committed_in_pieces() {
+    let shell = Shell::start(&[("num.partitions", "40")]).await;
+    // Each offset's record repeats the name of the group.
+    let group = "g".repeat(30_000);
+    shell.ok(&format!("echo x | ottla produce t && ottla group seek {group} t --to-earliest"));
+    assert_eq!(shell.ok(&format!("ottla group seek {group} --to-current --export")).lines().count(), 40);
+    shell.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pattern_deletes_groups_unless_it_is_the_name_of_one() {
+    let shell = Shell::start(&[]).await;
+    shell.ok("echo x | ottla produce t; for g in a1 a2 b '*'; do ottla group seek \"$g\" t --to-latest; done");
+    let cluster = tools::queries::Cluster::open(vec![shell.address()], Default::default()).await.unwrap();
+    let from_console = tools::queries::run(cluster, &["group", "delete", "a*"].map(str::to_owned)).await.unwrap();
+    assert!(from_console.has_failures());
+    assert_eq!(shell.ok("ottla group delete '*' 2> notes"), "*: deleted\n");
+    shell.fails("ottla group delete b 'c*'", "no group matches c*");
+    assert_eq!(shell.ok("ottla group delete a2 'a?' 2> notes"), "a2: deleted\na1: deleted\n");
+    assert_eq!(shell.ok("ottla group list | cut -c1-2"), "GR\nb \n");
+    shell.running.stop().await.unwrap();
+}
+
+/// Returns the number of requests that a node has handled for clients.
+fn requests(metrics_address: &str) -> u64 {
+    let mut stream = std::net::TcpStream::connect(metrics_address).unwrap();
+    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();
+    let mut page = String::new();
+    stream.read_to_string(&mut page).unwrap();
+    let counters = page.lines().filter(|line| line.starts_with("kafka_network_requestmetrics_requests_total{"));
+    // A connection begins with ApiVersions. The others are the node's own requests to its controller.
+    let of_clients =
+        counters.filter(|line| !["\"ApiVersions", "\"Broker", "\"Fetch\""].iter().any(|it| line.contains(it)));
+    of_clients.map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_requests_do_not_grow_with_the_number_of_groups() {
+    let metrics_address = format!("127.0.0.1:{}", super::test_port::free_port());
+    let shell = Shell::start(&[("ottla.metrics.listener", &metrics_address)]).await;
+    shell.ok("echo x | ottla produce t");
+    let mut cluster = tools::queries::Cluster::open(vec![shell.address()], Default::default()).await.unwrap();
+    let offsets = [(model::TopicPartition::new("t", 0), 0)].into();
+    let mut counts = Vec::new();
+    for groups in [10, 100] {
+        for index in 1..=groups {
+            client::consumer::offsets::commit(&mut cluster, &format!("g{index}"), None, &offsets).await.unwrap();
+        }
+        let named = format!("g{{1..{groups}}}");
+        let count = |line: &str| {
+            let before = requests(&metrics_address);
+            assert!(shell.ok(&format!("ottla group {line}")).contains(&format!("g{groups}")), "{line}");
+            requests(&metrics_address) - before
+        };
+        counts.push([
+            count("describe --events"),
+            count(&format!("describe {named}")),
+            count("list --lag"),
+            count("list --topic t"),
+            count(&format!("delete {named} --dry-run")),
+            count("delete 'g*'"),
+        ]);
+    }
+    // Leave a little room, because a node counts a request only after it has sent the response.
+    assert!(counts[0].iter().zip(counts[1]).all(|(few, many)| *few > 0 && many <= few + 3), "{counts:?}");
+    shell.running.stop().await.unwrap();
+}
