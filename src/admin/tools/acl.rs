@@ -50,6 +50,10 @@ pub enum Command {
 }
 
 impl ClusterCommand for Command {
+    fn deletes(&self) -> bool {
+        matches!(self, Self::Remove { .. })
+    }
+
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {
         match self {
             Self::List(filter) => Ok(list(&read_all(cluster, &filter.filters(PatternType::Match)).await?)),

@@ -73,6 +73,9 @@ impl Run for ApplyArgs {
             file.check_whole()?;
         }
         let mut cluster = connect(options).await?;
+        if !self.prune.is_empty() {
+            crate::options::name_cluster(&mut cluster, options).await?;
+        }
         let mut summary = Summary { is_dry_run: self.dry_run, names_files: file.count > 1, ..Summary::default() };
         if self.fit {
             summary.warnings.extend(fit::fit(&mut cluster, &mut file).await?);

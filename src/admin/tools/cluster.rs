@@ -41,6 +41,10 @@ pub enum Command {
 }
 
 impl ClusterCommand for Command {
+    fn deletes(&self) -> bool {
+        matches!(self, Self::Unregister(_))
+    }
+
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {
         match self {
             Self::Health(args) => health::health(cluster, &args).await,

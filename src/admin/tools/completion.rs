@@ -12,10 +12,10 @@ use clap_complete::{ArgValueCandidates, CompleteEnv, CompletionCandidate};
 use client::cluster::Cluster;
 use client::leaders;
 
+use crate::arguments::common_options;
 use crate::connect::connect;
 use crate::error::ToolError;
 use crate::group;
-use crate::options::Options;
 
 /// The environment variable that the shell sets to request completion candidates.
 const VARIABLE: &str = "OTTLA_COMPLETE";
@@ -63,17 +63,20 @@ pub fn groups() -> ArgValueCandidates {
     ArgValueCandidates::new(|| names(group::names))
 }
 
+/// Completes the names of profiles.
+pub fn profiles() -> ArgValueCandidates {
+    ArgValueCandidates::new(|| {
+        let names = crate::profile::names().unwrap_or_default();
+        names.into_iter().filter(|name| is_plain_word(name)).map(CompletionCandidate::new).collect()
+    })
+}
+
 /// Fetches names with `list`, and returns them as completion candidates. Returns no candidates on failure. Takes the
 /// connection options from the command line being completed.
 fn names(list: impl AsyncFnOnce(&mut Cluster) -> Result<Vec<String>, ToolError>) -> Vec<CompletionCandidate> {
-    let words: Vec<String> = std::env::args().collect();
-    let options = Options {
-        bootstrap_server: option(&words, &["--bootstrap-server", "-b"]).into_iter().collect(),
-        command_config: option(&words, &["--command-config"]).map(Into::into),
-        profile: option(&words, &["--profile"]),
-        timeout: Some(TIMEOUT),
-        ..Options::default()
-    };
+    // Offer nothing if the options are invalid, instead of the names of another cluster.
+    let Some(mut options) = common_options(&rejoined(std::env::args())) else { return Vec::new() };
+    options.timeout = Some(TIMEOUT);
     let Ok(runtime) = host::task::runtime() else { return Vec::new() };
     let names = runtime.block_on(async {
         let names = async {
@@ -95,32 +98,41 @@ fn is_plain_word(name: &str) -> bool {
         && name.chars().all(|c| c.is_alphanumeric() || "._-:/@+=".contains(c))
 }
 
-/// Returns the value that follows an option. Rejoins `HOST:PORT`, which Bash splits at the colon.
-fn option(words: &[String], names: &[&str]) -> Option<String> {
-    let at = words.iter().position(|word| names.contains(&word.as_str()))?;
-    let mut rest = words.get(at + 1..)?;
-    let mut value = rest.first()?.clone();
-    while let [_, colon, next, ..] = rest
-        && colon == ":"
-    {
-        value = format!("{value}:{next}");
-        rest = rest.get(2..)?;
+/// Joins the words again that Bash has split at a colon or an equals sign, as in `HOST:PORT` and `--profile=prod`.
+fn rejoined(words: impl IntoIterator<Item = String>) -> Vec<String> {
+    let mut joined = Vec::<String>::new();
+    let mut follows_separator = false;
+    for word in words {
+        let is_separator = word == ":" || word == "=";
+        match joined.last_mut() {
+            Some(last) if is_separator || follows_separator => *last += &word,
+            _ => joined.push(word),
+        }
+        follows_separator = is_separator;
     }
-    Some(value)
+    joined
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::options::Options;
+
+    fn options(line: &str) -> Option<Options> {
+        common_options(&rejoined(line.split(' ').map(str::to_owned)))
+    }
 
     #[test]
-    fn addresses_are_found_even_if_the_shell_splits_them_at_colons() {
-        let option = |line: &str| {
-            let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-            option(&words, &["-b"])
-        };
-        assert_eq!(option("ottla -b a:1,b:2 topic"), Some("a:1,b:2".to_owned()));
-        assert_eq!(option("ottla topic describe -b a : 1,b : 2 --json"), Some("a:1,b:2".to_owned()));
-        assert_eq!(option("ottla topic -b"), None);
+    fn options_are_found_in_any_spelling_even_if_the_shell_splits_them() {
+        for line in ["ottla -b a:1,b:2 topic", "ottla topic describe -b a : 1,b : 2 --json", "ottla -ba:1 topic -b b:2"]
+        {
+            assert_eq!(options(line).unwrap().bootstrap_server, ["a:1", "b:2"], "{line}");
+        }
+        for line in ["ottla --profile prod topic", "ottla topic --profile=prod", "ottla topic --profile = prod o"] {
+            assert_eq!(options(line).unwrap().profile.as_deref(), Some("prod"), "{line}");
+        }
+        let settings = options("ottla topic -X bootstrap.servers = a : 1").unwrap().settings;
+        assert_eq!(settings, [("bootstrap.servers".to_owned(), "a:1".to_owned())]);
+        assert!(options("ottla topic -b").is_none());
     }
 }

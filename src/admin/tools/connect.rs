@@ -1,7 +1,7 @@
 //! Connects a command to the cluster that its options name.
 
 mod channel;
-mod settings;
+pub mod settings;
 
 use client::cluster::{Cluster, DEFAULT_TIMEOUT};
 use client::protocol::joined;

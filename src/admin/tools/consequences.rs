@@ -6,6 +6,7 @@
 //! that it removes nothing unread ([`Forecast::check`]).
 
 mod extent;
+pub mod key_order;
 mod removal;
 mod retention;
 mod unread;

@@ -90,6 +90,7 @@ const COMMANDS: &[(&str, Generate)] = &[
     ("partition list", schema::<partition::PartitionList>),
     ("partition move", schema::<partition::outcome::Moves>),
     ("produce", schema::<produce::Produced>),
+    ("profile list", schema::<crate::profile::ProfileList>),
     ("quota list", schema::<quota::QuotaList>),
     ("quota remove", schema::<Changes>),
     ("quota set", schema::<Changes>),
@@ -160,7 +161,17 @@ fn the_documented_schemas_are_up_to_date() {
         definitions.get_mut(*name).unwrap()["properties"]["missing"] = missing.clone();
     }
     // `Report::ended_by` adds this one.
-    for name in ["Applied", "Balanced", "Changes", "DescribedMirror", "Failover", "Moves", "Produced", "Promotion"] {
+    for name in [
+        "Applied",
+        "Balanced",
+        "Changes",
+        "DescribedMirror",
+        "Failover",
+        "Moves",
+        "Produced",
+        "ProfileList",
+        "Promotion",
+    ] {
         definitions.get_mut(name).unwrap()["properties"]["error"] = ended_by.clone();
     }
     let document = Document {

@@ -81,8 +81,12 @@ pub struct RefillArgs {
 
 impl Run for Command {
     async fn run(self, options: &Options) -> Result<Report, ToolError> {
+        let deletes = matches!(self, Self::Delete { .. } | Self::Refill(_));
         let cluster = async {
             let mut cluster = connect(options).await?;
+            if deletes {
+                crate::options::name_cluster(&mut cluster, options).await?;
+            }
             // Learn the other brokers, in case this one dies.
             cluster.broker_ids().await?;
             Ok::<_, ToolError>(cluster)

@@ -49,6 +49,10 @@ pub enum Command {
 }
 
 impl ClusterCommand for Command {
+    fn deletes(&self) -> bool {
+        matches!(self, Self::Skip(_))
+    }
+
     fn topics(&mut self) -> Option<TopicArguments<'_>> {
         match self {
             Self::List(args) => Some(TopicArguments::Names(&mut args.selection.topic)),

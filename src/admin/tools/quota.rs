@@ -87,6 +87,10 @@ impl EntityArgs {
 }
 
 impl ClusterCommand for Command {
+    fn deletes(&self) -> bool {
+        matches!(self, Self::Remove { .. })
+    }
+
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {
         match self {
             Self::List { entity } => list(cluster, &entity).await,

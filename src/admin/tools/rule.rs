@@ -153,6 +153,10 @@ impl ListedRule {
 }
 
 impl ClusterCommand for Command {
+    fn deletes(&self) -> bool {
+        matches!(self, Self::Delete { .. })
+    }
+
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {
         match self {
             Self::List => list(cluster).await,

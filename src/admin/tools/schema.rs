@@ -16,7 +16,7 @@ use ::client::cluster::DEFAULT_TIMEOUT;
 use self::client::RegistryClient;
 use crate::connect::connect;
 use crate::error::ToolError;
-use crate::options::{Options, Run};
+use crate::options::{Options, Run, name_cluster};
 use crate::report::Report;
 
 /// The options of `ottla schema`.
@@ -57,7 +57,13 @@ impl Run for SchemaArgs {
     async fn run(self, options: &Options) -> Result<Report, ToolError> {
         let registry = &match &self.schema_registry {
             Some(url) => RegistryClient::at(url, options.timeout.unwrap_or(DEFAULT_TIMEOUT)),
-            None => RegistryClient::new(None, &connect(options).await?),
+            None => {
+                let mut cluster = connect(options).await?;
+                if matches!(self.command, Command::Delete(_)) {
+                    name_cluster(&mut cluster, options).await?;
+                }
+                RegistryClient::new(None, &cluster)
+            }
         };
         match &self.command {
             Command::List(args) => list::run(registry, args).await,

@@ -67,6 +67,10 @@ pub struct CreateArgs {
 }
 
 impl ClusterCommand for Command {
+    fn deletes(&self) -> bool {
+        matches!(self, Self::Delete(_) | Self::Trim(_))
+    }
+
     fn topics(&mut self) -> Option<TopicArguments<'_>> {
         match self {
             Self::Describe(args) => Some(TopicArguments::Names(&mut args.topics)),

@@ -1,6 +1,7 @@
 //! `ottla user`: SCRAM users (`ConfigCommand --entity-type users`, KIP-554).
 
 mod brokers;
+mod leftovers;
 
 use std::collections::BTreeMap;
 
@@ -21,6 +22,7 @@ use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
 use crate::password;
 use crate::report::{Report, Table};
+use leftovers::Leftovers;
 
 /// The commands of `ottla user`.
 #[derive(Debug, clap::Subcommand)]
@@ -33,18 +35,27 @@ pub enum Command {
     },
     /// Adds a user or changes a user's password. Prompts for the password, or reads it from stdin if piped.
     Set(SetArgs),
-    /// Deletes users, with their delegation tokens and open connections.
-    Delete {
-        /// The users.
-        #[arg(value_name = "USER", required = true)]
-        users: Vec<String>,
-        /// Deletes only the credentials for this mechanism; by default, those for all mechanisms.
-        #[arg(long, value_parser = mechanism)]
-        mechanism: Option<ScramMechanism>,
-        /// Only checks whether the users could be deleted.
-        #[arg(long)]
-        dry_run: bool,
-    },
+    /// Deletes users, with their delegation tokens and open connections. Lists the ACLs and quotas that still name them.
+    Delete(DeleteArgs),
+}
+
+/// The options of `ottla user delete`.
+#[derive(Debug, clap::Args)]
+pub struct DeleteArgs {
+    /// The users.
+    #[arg(value_name = "USER", required = true)]
+    users: Vec<String>,
+    /// Deletes only the credentials for this mechanism; by default, those for all mechanisms.
+    #[arg(long, value_parser = mechanism)]
+    mechanism: Option<ScramMechanism>,
+    /// Also deletes the ACLs and quotas that name the users, even if the users were deleted earlier.
+    ///
+    /// That includes denials, and affects clients that log in under the same name by other means than SCRAM.
+    #[arg(long, conflicts_with = "mechanism")]
+    purge: bool,
+    /// Only checks whether the users could be deleted.
+    #[arg(long)]
+    dry_run: bool,
 }
 
 /// The options of `ottla user set`.
@@ -78,11 +89,15 @@ fn mechanism(name: &str) -> Result<ScramMechanism, String> {
 }
 
 impl ClusterCommand for Command {
+    fn deletes(&self) -> bool {
+        matches!(self, Self::Delete(_))
+    }
+
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {
         match self {
             Self::List { users } => list(cluster, &users).await,
             Self::Set(args) => set(cluster, args).await,
-            Self::Delete { users, mechanism, dry_run } => delete(cluster, &users, mechanism, dry_run).await,
+            Self::Delete(args) => delete(cluster, &args).await,
         }
     }
 }
@@ -149,7 +164,8 @@ async fn set(cluster: &mut Cluster, args: SetArgs) -> Result<Report, ToolError> 
     let credentials = Vec::from_iter(mechanisms.iter().map(|mechanism| (args.user.clone(), *mechanism as i8)));
     let changes = warned(cluster, &credentials, args.dry_run).await;
     if args.dry_run {
-        return preview(cluster, changes, [args.user], "set").await;
+        let right = crate::rights::alter_cluster(cluster).await;
+        return Ok(with_results(changes, Results::from([(args.user, right)])).report("set"));
     }
     let password = match (args.password, &args.password_env) {
         (Some(password), _) => password,
@@ -169,31 +185,62 @@ async fn set(cluster: &mut Cluster, args: SetArgs) -> Result<Report, ToolError> 
             .with_salted_password(salted.0);
         requests.push(AlterUserScramCredentialsRequest::default().with_upsertions(vec![upsertion]));
     }
-    alter(cluster, changes, requests, "set").await
+    let results = alter(cluster, requests).await?;
+    Ok(with_results(changes, results).report("set"))
 }
 
-async fn delete(
-    cluster: &mut Cluster,
-    users: &[String],
-    mechanism: Option<ScramMechanism>,
-    is_dry_run: bool,
-) -> Result<Report, ToolError> {
+async fn delete(cluster: &mut Cluster, args: &DeleteArgs) -> Result<Report, ToolError> {
+    let mut names = args.users.iter().cloned().collect_set();
+    // A request that names users fails if one of them does not exist. `--purge` also takes such a user.
+    let mut found = read(cluster, if args.purge { &[] } else { &args.users }).await?;
+    found.retain(|user| names.contains(&user.name));
     // A request may name each user only once, so build a separate request for each mechanism.
     let mut requests = BTreeMap::<i8, AlterUserScramCredentialsRequest>::new();
     let mut credentials = Vec::new();
-    for user in read(cluster, users).await? {
-        if mechanism.is_none_or(|mechanism| mechanism as i8 == user.id) {
+    for user in found {
+        if args.mechanism.is_none_or(|mechanism| mechanism as i8 == user.id) {
             let deletion = ScramCredentialDeletion::default().with_name(string(&user.name)).with_mechanism(user.id);
             requests.entry(user.id).or_default().deletions.push(deletion);
             credentials.push((user.name, user.id));
+        } else {
+            // The user keeps another credential, and so still needs its ACLs.
+            names.remove(&user.name);
         }
     }
-    let changes = warned(cluster, &credentials, is_dry_run).await;
-    if is_dry_run {
-        let users = credentials.into_iter().map(|(user, _)| user).collect_set();
-        return preview(cluster, changes, users, "deleted").await;
+    let existing = credentials.iter().map(|(user, _)| user.clone()).collect_set();
+    let mut changes = warned(cluster, &credentials, args.dry_run).await;
+    // Read the leftovers first, because the deletion may end this client's own connection.
+    let mut leftovers = match Leftovers::of(cluster, &names).await {
+        Ok(leftovers) => leftovers,
+        Err(error) if args.purge => return Err(error.context("--purge cannot list the ACLs and quotas")),
+        // A user whose password has leaked must be deleted in any case.
+        Err(error) => {
+            changes.warn(Some(format!("it is not known which ACLs and quotas are left behind: {error}")));
+            Leftovers::default()
+        }
+    };
+    if let Some(absent) = names.iter().find(|name| !existing.contains(*name) && !leftovers.has_any_of(name)) {
+        let message = format!("there is no user {absent}, and no ACL or quota names it");
+        return Err(ToolError::kafka(ErrorCode::ResourceNotFound, message));
     }
-    alter(cluster, changes, requests.into_values().collect(), "deleted").await
+
+    let results = if args.dry_run {
+        let right = crate::rights::alter_cluster(cluster).await;
+        existing.into_iter().map(|user| (user, right.clone())).collect_map()
+    } else {
+        alter(cluster, requests.into_values().collect()).await?
+    };
+    // A user that could not be deleted keeps its denials and quotas.
+    for (user, _) in results.iter().filter(|(_, result)| result.is_err()) {
+        leftovers.forget(user);
+    }
+    let mut changes = with_results(changes, results);
+    if args.purge {
+        leftovers.delete(cluster, args.dry_run, &mut changes).await;
+    } else {
+        leftovers.warn(cluster, &mut changes);
+    }
+    Ok(changes.report("deleted"))
 }
 
 /// Returns an output that has the warnings for a change of these credentials.
@@ -205,25 +252,19 @@ async fn warned(cluster: &Cluster, credentials: &[(String, i8)], is_dry_run: boo
     changes
 }
 
-async fn preview(
-    cluster: &mut Cluster,
-    mut changes: Changes,
-    users: impl IntoIterator<Item = String>,
-    success_label: &str,
-) -> Result<Report, ToolError> {
-    let right = crate::rights::alter_cluster(cluster).await;
-    users.into_iter().for_each(|user| changes.add(user, right.clone()));
-    Ok(changes.report(success_label))
+/// The result for each user.
+type Results = BTreeMap<String, Result<(), ToolError>>;
+
+fn with_results(mut changes: Changes, results: Results) -> Changes {
+    for (user, result) in results {
+        changes.add(user, result);
+    }
+    changes
 }
 
-/// Sends the requests, and reports one result per user: the first error, if any.
-async fn alter(
-    cluster: &mut Cluster,
-    mut changes: Changes,
-    requests: Vec<AlterUserScramCredentialsRequest>,
-    success_label: &str,
-) -> Result<Report, ToolError> {
-    let mut results = BTreeMap::<String, Result<(), ToolError>>::new();
+/// Sends the requests, and returns one result per user: the first error, if any.
+async fn alter(cluster: &mut Cluster, requests: Vec<AlterUserScramCredentialsRequest>) -> Result<Results, ToolError> {
+    let mut results = Results::new();
     for request in requests {
         let response = match cluster.call(&request).await {
             Err(error) if !results.is_empty() => {
@@ -242,8 +283,5 @@ async fn alter(
             }
         }
     }
-    for (user, result) in results {
-        changes.add(user, result);
-    }
-    Ok(changes.report(success_label))
+    Ok(results)
 }

@@ -1,6 +1,6 @@
 //! What the steps of a plan bring about, besides the values that they set.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use client::cluster::Cluster;
 use config::automatic::MIN_ISR;
@@ -11,7 +11,7 @@ use super::outcome::Outcome;
 use super::prune::is_of_streams;
 use super::step::{Step, new_values};
 use crate::configs::{self, Resource, ResourceType};
-use crate::consequences::{ConfigChanges, Forecast, Removal};
+use crate::consequences::{ConfigChanges, Forecast, Removal, key_order};
 use crate::error::ToolError;
 use crate::report::first_few;
 use crate::{acl, quota, topic};
@@ -22,6 +22,8 @@ pub struct Preview {
     deletions: Vec<Removal>,
     of_configs: Forecast,
     of_rules: Vec<String>,
+    /// The warnings for topics that get more partitions, by topic.
+    of_keys: BTreeMap<String, String>,
     /// The cluster's default replication factor. It is read only if the plan creates a topic with an explicit factor.
     default_replicas: Option<i16>,
     /// The cluster's minimum ISR, also if it is automatic. It is read only if the plan changes the brokers' configs.
@@ -32,11 +34,13 @@ impl Preview {
     pub async fn of(cluster: &mut Cluster, file: &File, outcomes: &[Outcome]) -> Self {
         let mut rules = Vec::new();
         let mut deleted = Vec::new();
+        let mut grown = Vec::new();
         let mut configured = ConfigChanges::new();
         let mut topic_with_factor = None;
         for outcome in outcomes {
             match &outcome.step {
                 Step::DeleteTopic(name) => deleted.push(name.clone()),
+                Step::AddPartitions { name, .. } => grown.push(name.clone()),
                 Step::Configure(resource, changes) => configured.push((resource.clone(), new_values(changes))),
                 Step::CreateTopic { name, replication_factor: Some(_), .. } => topic_with_factor = Some(name),
                 Step::SetRule { name, new, .. } => rules.push((name, new.as_ref())),
@@ -61,7 +65,8 @@ impl Preview {
             of_rules = super::rules::breaches(cluster, file, &new).await.unwrap_or_else(unchecked);
             of_rules.extend(crate::rule::effects::on_protection(cluster, &rules).await);
         }
-        Self { of_rules, deletions, of_configs, default_replicas, min_isr }
+        let of_keys = key_order::warnings(cluster, &grown).await;
+        Self { of_rules, of_keys, deletions, of_configs, default_replicas, min_isr }
     }
 
     /// Checks that a step may be made without `--force`.
@@ -137,6 +142,7 @@ impl Preview {
             Step::DeleteTopic(name) if is_of_streams(name) => Some(format!(
                 "{name} looks like the state of a Kafka Streams application: --keep-streams-topics keeps it"
             )),
+            Step::AddPartitions { name, .. } => self.of_keys.get(name).cloned(),
             Step::AddAcl(acl) => acl::reach::warning(acl, acl::reach::Syntax::File),
             Step::SetQuotas(entity, changes) if changes.iter().any(|change| change.new.is_some()) => {
                 quota::warning(entity)

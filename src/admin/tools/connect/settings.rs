@@ -123,14 +123,22 @@ fn profile_file(name: &str, variable: Variables<'_>) -> Result<PathBuf, ToolErro
             "{name:?} is not the name of a profile: use --command-config for a file"
         )));
     }
-    let home = || variable("HOME").map(|home| PathBuf::from(home).join(".config"));
-    let directory = variable("XDG_CONFIG_HOME").map(PathBuf::from).or_else(home);
-    let directory = directory.ok_or_else(|| ToolError::Usage(format!("profile {name}: HOME is not set")))?;
-    let file = directory.join("ottla").join(format!("{name}.properties"));
+    let directory = profile_directory(variable).map_err(|error| error.context(format!("profile {name}")))?;
+    let file = directory.join(format!("{name}.properties"));
     match file.exists() {
         true => Ok(file),
         false => Err(ToolError::Usage(format!("there is no profile {name}: {} does not exist", file.display()))),
     }
+}
+
+/// Returns the directory of the profiles.
+///
+/// # Errors
+/// The environment names no home directory.
+pub fn profile_directory(variables: Variables<'_>) -> Result<PathBuf, ToolError> {
+    let path = |name: &str| variables(name).filter(|value| !value.trim().is_empty()).map(PathBuf::from);
+    let directory = path("XDG_CONFIG_HOME").or_else(|| Some(path("HOME")?.join(".config")));
+    Ok(directory.ok_or_else(|| ToolError::Usage("HOME is not set".to_owned()))?.join("ottla"))
 }
 
 fn is_used(key: &str) -> bool {

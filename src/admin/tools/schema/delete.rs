@@ -2,17 +2,19 @@
 
 use client::protocol::joined;
 use model::ErrorCode;
+use sorting::Collect as _;
 
 use super::client::{RegistryClient, if_exists};
 use super::version::{number, path};
 use crate::changes::Changes;
 use crate::error::ToolError;
+use crate::patterns;
 use crate::report::Report;
 
 /// The options of `ottla schema delete`.
 #[derive(Debug, clap::Args)]
 pub struct DeleteArgs {
-    /// The names of the subjects.
+    /// Subjects, or patterns such as 'test-*'. If a subject has exactly that name, only that subject is meant.
     #[arg(required = true, value_name = "SUBJECT")]
     subjects: Vec<String>,
     /// Deletes only this version.
@@ -28,7 +30,7 @@ pub struct DeleteArgs {
 
 pub async fn run(registry: &RegistryClient, args: &DeleteArgs) -> Result<Report, ToolError> {
     let mut changes = Changes::new(args.dry_run);
-    for subject in &args.subjects {
+    for subject in &select(registry, args).await? {
         let name = args.version.map_or(subject.clone(), |version| format!("{subject} version {version}"));
         match delete(registry, subject, args).await {
             Ok(false) => changes.skip(name, "already soft-deleted"),
@@ -36,6 +38,23 @@ pub async fn run(registry: &RegistryClient, args: &DeleteArgs) -> Result<Report,
         }
     }
     Ok(changes.report(if args.permanent { "deleted permanently" } else { "soft-deleted" }))
+}
+
+/// Returns the subjects that the arguments name or match.
+async fn select(registry: &RegistryClient, args: &DeleteArgs) -> Result<Vec<String>, ToolError> {
+    if !args.subjects.iter().any(|subject| patterns::is_pattern(subject)) {
+        return Ok(args.subjects.clone());
+    }
+    let all = registry.subjects(true).await?;
+    let live = registry.subjects(false).await?.into_iter().collect_set();
+    let may_select = |pattern: &str, name: &str| {
+        // A subject in another context starts with `:.CONTEXT:`. Only a pattern that names a context reaches it.
+        let is_in_reach = pattern.starts_with(":.") || !name.starts_with(":.");
+        is_in_reach && (args.permanent || live.contains(name))
+    };
+    let no_match =
+        |pattern: &str| ToolError::kafka(ErrorCode::ResourceNotFound, format!("no subject matches {pattern}"));
+    patterns::matching(&args.subjects, &all, may_select, no_match)
 }
 
 /// Returns false if there is nothing to do.

@@ -14,7 +14,7 @@ use sorting::Collect as _;
 use crate::changes::Changes;
 use crate::completion;
 use crate::configs::{self, Resource};
-use crate::consequences::{ConfigChanges, Forecast};
+use crate::consequences::{ConfigChanges, Forecast, key_order};
 use crate::error::{self, ToolError};
 use crate::report::Report;
 use crate::schema::client::has_registry;
@@ -91,6 +91,11 @@ pub async fn alter(cluster: &mut Cluster, args: &AlterArgs) -> Result<Report, To
         true => error.context("the configuration was changed, but adding partitions failed"),
         false => error,
     };
+    // Look at the records first. New partitions may have no leader for a moment.
+    let mut order_warnings = BTreeMap::new();
+    if args.partitions.is_some() {
+        order_warnings = key_order::warnings(cluster, &succeeded(&outcomes)).await;
+    }
     let added = match add_partitions(cluster, args.partitions, &succeeded(&outcomes), args.dry_run).await {
         Err(error) if is_half_done => {
             succeeded(&outcomes).into_iter().map(|topic| (topic, Err(error.clone()))).collect_map()
@@ -99,6 +104,9 @@ pub async fn alter(cluster: &mut Cluster, args: &AlterArgs) -> Result<Report, To
     };
     outcomes.extend(added.into_iter().map(|(topic, outcome)| (topic, outcome.map_err(explain))));
     let mut changes = Changes::new(args.dry_run);
+    for topic in succeeded(&outcomes) {
+        changes.warn(order_warnings.remove(&topic));
+    }
     outcomes.into_iter().for_each(|(topic, outcome)| changes.add(topic, outcome));
     if shows_forecast {
         changes.add_forecast(&forecast);

@@ -39,7 +39,7 @@ quotas:
     for input in ["cat cluster.yaml", "cat odd.yaml", "ottla export --json 2> notes"] {
         assert_eq!(shell.ok(&format!("{input} | ottla apply -")), "nothing to do\n");
     }
-    assert_eq!(shell.ok(&format!("ottla export 2> notes | ottla apply - {PRUNE}")), "nothing to do\n");
+    assert_eq!(shell.ok(&format!("ottla export 2> notes | ottla apply - {PRUNE} 2> named")), "nothing to do\n");
     let exported = shell.ok("ottla export 2> notes");
     assert!(exported.contains("name: \"007\"") && exported.contains("share.auto.offset.reset: earliest"), "{exported}");
     assert!(!exported.contains("hunter2") && shell.ok("cat notes").contains("plug.in.password is left out"));
@@ -96,7 +96,9 @@ async fn nothing_is_deleted_unless_asked_for_and_a_mistake_changes_nothing() {
     assert_eq!(shell.ok("ottla apply cluster.yaml"), "nothing to do\n");
     assert!(shell.ok(&format!("ottla apply cluster.yaml {PRUNE} --dry-run")).contains("- topic extra\n"));
     assert_eq!(shell.ok("ottla export"), grown);
-    assert!(shell.ok(&format!("ottla apply cluster.yaml {PRUNE}")).ends_with("- topic extra\n4 changes made\n"));
+    assert!(
+        shell.ok(&format!("ottla apply cluster.yaml {PRUNE} 2> named")).ends_with("- topic extra\n4 changes made\n")
+    );
     assert_eq!(shell.ok("ottla export"), before);
 
     // The shorter default never applies to the topic.

@@ -34,7 +34,7 @@ async fn a_team_applies_its_folder_and_prunes_only_its_scope() {
     assert!(changed.len() == 4 && changed.iter().all(|line| line.contains("a-old")), "{said}");
 
     shell.ok("ottla export --with-cluster-id > own.yaml");
-    assert_eq!(shell.ok("ottla apply own.yaml --prune configs,rules"), "nothing to do\n");
+    assert_eq!(shell.ok("ottla apply own.yaml --prune configs,rules 2> named"), "nothing to do\n");
     shell.write("foreign.yaml", "cluster_id: another\ntopics: [{name: c}]\n");
     shell.fails("ottla apply foreign.yaml", "line 1: the file is for the cluster another");
     assert!(!shell.ok("ottla topic list").contains("\nc "));
@@ -47,7 +47,7 @@ async fn rules_are_pruned_only_on_request_and_previews_follow_them() {
     let rule = "{name: keep, topics: ['t*'], protected: true, configs: {retention.ms: 1d.., compression.type: [lz4, producer]}}";
     shell.write("rule.yaml", &format!("topics: [{{name: t}}]\nrules: [{rule}]\n"));
     shell.ok("ottla apply rule.yaml");
-    assert_eq!(shell.ok("ottla export | ottla apply - --prune configs,rules"), "nothing to do\n");
+    assert_eq!(shell.ok("ottla export | ottla apply - --prune configs,rules 2> named"), "nothing to do\n");
     shell.write("none.yaml", "topics: [{name: u}]\nbroker_defaults: {message.max.bytes: 1MB}\n...\n");
     shell.ok("ottla apply none.yaml --prune configs");
     shell.fails("ottla apply none.yaml --prune rules", "would delete them all");

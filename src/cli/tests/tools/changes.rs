@@ -40,7 +40,7 @@ async fn a_preview_says_that_it_is_one_and_an_error_says_what_to_do() {
     let shell = Shell::start(&[]).await;
     shell.ok("seq 3 | ottla produce t");
     for line in ["group seek g t --to-latest", "cluster balance", "topic create t --if-not-exists", "group delete no"] {
-        assert!(shell.run(&format!("ottla {line} --dry-run")).1.ends_with("(dry run)\n"), "{line}");
+        assert!(shell.run(&format!("ottla {line} --dry-run 2> named")).1.ends_with("(dry run)\n"), "{line}");
         assert!(!shell.run(&format!("ottla {line}")).1.contains("dry run"), "{line}");
     }
     assert_eq!(shell.ok("ottla topic create t u --if-not-exists > out && sort out"), "t: already exists\nu: created\n");

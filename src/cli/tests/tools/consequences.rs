@@ -52,6 +52,8 @@ async fn a_preview_counts_the_records_that_would_go() {
     }
 
     let said = shell.ok("ottla topic trim t --to-offset 30 2>&1 > out");
+    let (cluster, said) = said.split_once('\n').unwrap();
+    assert!(cluster.starts_with("cluster "), "{cluster}");
     assert!(said.starts_with("warning: topic t: the trim removes 30 records (about "), "{said}");
     assert!(said.ends_with("; not yet read by group slow (20 records)\n"), "{said}");
     assert_eq!(shell.ok("cat out"), "t-0: trimmed\n");

@@ -3,6 +3,9 @@
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::process::Stdio;
 
+use client::cluster::{Cluster, CoordinatorType};
+use client::protocol::{string, topic_name};
+use kafka_protocol::messages::ConsumerGroupHeartbeatRequest;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -35,17 +38,23 @@ async fn the_lag_in_seconds_grows_and_a_topic_lists_its_groups() {
 async fn the_lag_is_a_lower_bound_while_an_assigned_partition_has_records_but_no_commit() {
     let (test, running) = start("45000").await;
     let output = |line: &str| String::from_utf8(test.ottla(line).output().unwrap().stdout).unwrap();
-    let mut member = test.spawn("member", "consume orders --group readers --from-beginning");
+    // This member never commits, like an application that hangs at its first record.
+    let join = ConsumerGroupHeartbeatRequest::default()
+        .with_group_id(string("readers").into())
+        .with_member_id(string("member"))
+        .with_rebalance_timeout_ms(60_000)
+        .with_subscribed_topic_names(Some(vec![topic_name("orders")]))
+        .with_topic_partitions(Some(Vec::new()));
+    let mut cluster = Cluster::open(vec![test.address.clone()], Default::default()).await.unwrap();
+    let joined = cluster.call_coordinator(CoordinatorType::Group, "readers", &join, |it| it.error_code).await;
+    assert_eq!(joined.unwrap().error_code, 0);
     wait("the assignment", async || output("group describe readers").contains("\norders  3")).await;
-    // Freeze the member, like an application that hangs before its first commit.
-    member.signal(Signal::STOP);
     assert!(output("group describe readers").contains("total lag: 0\n"), "empty partitions should count as 0");
     test.produce(0..1);
     assert!(output("group describe readers").contains("total lag: at least 0\n"));
     assert!(output("group describe readers --json").contains(r#""total_lag":null"#));
     assert!(output("group list --lag").contains("at least 0"));
     assert!(output("group list --topic orders --json").contains(r#""lags":{"readers":null}"#));
-    member.end(Signal::KILL);
     running.stop().await.unwrap();
 }
 
@@ -87,7 +96,7 @@ async fn a_reset_that_exceeds_a_batch_is_committed_in_pieces() {
 async fn a_pattern_deletes_groups_unless_it_is_the_name_of_one() {
     let shell = Shell::start(&[]).await;
     shell.ok("echo x | ottla produce t; for g in a1 a2 b '*'; do ottla group seek \"$g\" t --to-latest; done");
-    let cluster = tools::queries::Cluster::open(vec![shell.address()], Default::default()).await.unwrap();
+    let cluster = Cluster::open(vec![shell.address()], Default::default()).await.unwrap();
     let from_console = tools::queries::run(cluster, &["group", "delete", "a*"].map(str::to_owned)).await.unwrap();
     assert!(from_console.has_failures());
     assert_eq!(shell.ok("ottla group delete '*' 2> notes"), "*: deleted\n");
@@ -115,7 +124,7 @@ async fn the_requests_do_not_grow_with_the_number_of_groups() {
     let metrics_address = format!("127.0.0.1:{}", super::test_port::free_port());
     let shell = Shell::start(&[("ottla.metrics.listener", &metrics_address)]).await;
     shell.ok("echo x | ottla produce t");
-    let mut cluster = tools::queries::Cluster::open(vec![shell.address()], Default::default()).await.unwrap();
+    let mut cluster = Cluster::open(vec![shell.address()], Default::default()).await.unwrap();
     let offsets = [(model::TopicPartition::new("t", 0), 0)].into();
     let mut counts = Vec::new();
     for groups in [10, 100] {

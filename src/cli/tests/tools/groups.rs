@@ -31,13 +31,9 @@ impl Member {
         fs::read_to_string(&self.output).unwrap().lines().map(|line| line.parse().unwrap()).collect()
     }
 
-    pub fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.process), signal).unwrap();
-    }
-
     /// Sends a signal, waits for the process to exit, and returns its exit code. Returns `None` after SIGKILL.
     pub fn end(&mut self, signal: Signal) -> Option<i32> {
-        self.signal(signal);
+        kill_process(Pid::from_child(&self.process), signal).unwrap();
         self.process.wait().unwrap().code()
     }
 }

@@ -37,6 +37,8 @@ topic delete payments absent --dry-run
 topic trim orders:0 --to-offset 1
 group seek readers orders --to-earliest
 group list
+group list --topic orders
+profile list
 group describe readers
 group delete-offsets readers orders:0
 group delete readers absent

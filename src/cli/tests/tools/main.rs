@@ -12,6 +12,7 @@ mod default_copies;
 mod directories;
 mod dropped;
 mod files;
+mod group_commands;
 mod groups;
 #[cfg(target_os = "linux")]
 mod hangups;
@@ -38,6 +39,7 @@ mod schema;
 mod secrets;
 mod share_groups;
 mod shell;
+mod slips;
 mod stand_ins;
 mod startup;
 #[path = "../../../node/broker/test_port.rs"]

@@ -72,6 +72,19 @@ async fn a_schema_is_registered_checked_compared_and_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_pattern_deletes_only_the_subjects_of_its_context() {
+    let node = Node::start().await;
+    for subject in ["test-a", "test-b", "kept", ":.c:test-c"] {
+        node.run(&format!("schema register {subject} - --type avro"), CITY);
+    }
+    assert_eq!(node.run("schema delete *test-?", ""), "test-a: soft-deleted\ntest-b: soft-deleted\n");
+    node.expect("schema delete test-*", "", 1, "no subject matches test-*");
+    assert_eq!(node.run("schema delete test-* :.c:* --permanent", "").lines().count(), 3);
+    assert_eq!(node.run("schema list --deleted", "").lines().count(), 2);
+    node.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn what_consume_prints_is_produced_again() {
     let node = Node::start().await;
     // The default context has another schema with the id 1.

@@ -80,7 +80,7 @@ async fn the_start_offsets_of_a_share_group_are_moved_and_deleted() {
     test.produce(0..40);
     test.succeeds("group seek workers orders --to-latest --share");
     test.succeeds("group seek workers orders:1 --shift-by -2");
-    let offset = json!({"topic": "orders", "partition": 1, "committed_offset": 8, "end_offset": 10, "lag": 2});
+    let offset = json!({"topic": "orders", "partition": 1, "committed_offset": 8, "end_offset": 10, "lag": 2, "lag_seconds": null});
     assert_eq!(test.described("workers")["offsets"][1], offset);
     assert!(test.succeeds("group describe workers").contains("START"));
     assert!(test.succeeds("group list --lag --json").contains(r#""lags":{"workers":2}"#));
