@@ -14,7 +14,6 @@ mod dump;
 mod entry;
 mod faults;
 mod full_disks;
-mod group_questions;
 mod groups;
 mod harness;
 mod health;

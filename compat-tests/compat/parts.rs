@@ -24,7 +24,7 @@ pub fn entries(part: SystemPart, options: &Options) -> Result<Vec<Entry>> {
             scripts::entries(),
             metrics::entries(),
             company_login::entries(),
-            group_questions::entries(),
+            questions::entries(),
             console::entries(),
             tokens::entries(),
             secure_cluster::entries(),

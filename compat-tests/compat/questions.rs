@@ -1,6 +1,7 @@
 //! Asks an operator's questions of three nodes with known traffic, after a rolling restart, and compares the answers
 //! with what the clients did.
 
+mod groups;
 mod usage;
 
 use std::path::PathBuf;
@@ -38,8 +39,9 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     let mut site = Site { cluster: Cluster::start(Kind::Ottla, &dir, &layout)?, dir };
 
     let traffic = usage::make_traffic(&site)?;
+    groups::make_traffic(&site)?;
     site.restart_one_by_one()?;
-    let remarks = [usage::ask(&site, &traffic)?];
+    let remarks = [usage::ask(&site, &traffic)?, groups::ask(&site)?];
     // This comes last, because it moves the nodes' clocks on.
     usage::ask_eight_days_later(&mut site)?;
 

@@ -38,7 +38,8 @@ pub async fn first_records(
         ranges.retain(|partition, _| rights.get(&*partition.topic).is_some_and(Result::is_ok));
         let starts = ranges.iter().map(|(partition, range)| (partition.clone(), range.start)).collect_map();
         let ends = ranges.iter().map(|(partition, range)| (partition.clone(), range.end)).collect_map();
-        let mut fetcher = Fetcher::new(cluster, starts, Some(ends), false).with_max_partition_bytes(FIRST_RECORD_BYTES);
+        let mut fetcher =
+            Fetcher::new(cluster, starts, Some(ends), false).with_max_partition_bytes(FIRST_RECORD_BYTES).scanning();
         loop {
             let visit = |found: ConsumedRecord<'_>| {
                 let sample = Sample { timestamp: found.timestamp, has_key: found.record.key.is_some() };

@@ -1,18 +1,14 @@
-//! Asks an operator's questions about groups and users of three nodes, after a rolling restart, and compares the
-//! answers with what the clients did.
+//! The questions about groups and users: the lag in seconds, a topic's groups, a reset, and a user's leftovers.
 
 use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::Entry;
-use super::entry::{Phase, Tier};
-use super::harness::Harness;
+use super::Site;
 use crate::kit::process::Process;
-use crate::kit::tools::Output;
-use crate::kit::{Cluster, Kind, Layout, Stopwatch, metrics, paths, programs};
+use crate::kit::{Stopwatch, metrics, paths};
 use crate::wait::eventually;
 
 /// How long a record waits before its lag is compared with the clock.
@@ -20,26 +16,8 @@ const WAIT_SECONDS: u64 = 20;
 /// The time that a process has to end.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub fn entries() -> Vec<Entry> {
-    vec![Entry::isolated("questions about groups and users", run).needs(&[]).tier(Tier::All).in_phase(Phase::Waiting)]
-}
-
-fn run(harness: &Harness, name: &str) -> Result<String> {
-    let layout = Layout::default()
-        .with("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
-        .with("super.users", "User:ANONYMOUS")
-        .with("offsets.topic.num.partitions", "3")
-        .with("ottla.metrics.listener", "127.0.0.1:0");
-    let mut site = Site { cluster: Cluster::start(Kind::Ottla, &harness.folder(name)?, &layout)? };
-    make_traffic(&site)?;
-    site.restart_one_by_one()?;
-    let remark = ask(&site)?;
-    site.cluster.end(false)?;
-    Ok(remark)
-}
-
 /// Makes the groups `early` and `late`, of which only `late` has read the topic `invoices`, and the user `intern`.
-fn make_traffic(site: &Site) -> Result<()> {
+pub(super) fn make_traffic(site: &Site) -> Result<()> {
     site.json("topic create invoices refunds --partitions 3 --replication-factor 3")?;
     write_one_round(site)?;
     for line in [
@@ -63,7 +41,7 @@ fn write_one_round(site: &Site) -> Result<()> {
     Ok(())
 }
 
-fn ask(site: &Site) -> Result<String> {
+pub(super) fn ask(site: &Site) -> Result<String> {
     let remark = ask_for_lag(site)?;
     reset_a_running_group(site)?;
     delete_a_user(site)?;
@@ -103,7 +81,7 @@ fn ask_for_lag(site: &Site) -> Result<String> {
 fn lag_metric(site: &Site, group: &str) -> Result<u64> {
     let series = format!(r#"ottla_consumergroup_lag_seconds{{consumergroup="{group}",topic="invoices"}} "#);
     let mut values = Vec::new();
-    for address in super::metrics::addresses(&site.cluster)? {
+    for address in crate::compat::metrics::addresses(&site.cluster)? {
         values.extend(
             metrics::scrape(&address)?.lines().filter_map(|line| line.strip_prefix(&series)?.parse::<u64>().ok()),
         );
@@ -113,11 +91,10 @@ fn lag_metric(site: &Site, group: &str) -> Result<u64> {
 }
 
 fn reset_a_running_group(site: &Site) -> Result<()> {
-    let folder = site.cluster.log_dir(site.cluster.ids()[0])?;
     let start = |name: &str, line: &str| {
         let mut command = Command::new(paths::ottla()?);
         command.args(line.split(' ')).args(["-b", &site.cluster.addresses()]);
-        Process::start(command, &folder.with_file_name(name))
+        Process::start(command, &site.dir.join(name))
     };
     let application = start("application.log", "consume invoices --group late")?;
     eventually("the group has caught up", || {
@@ -155,40 +132,4 @@ fn delete_a_user(site: &Site) -> Result<()> {
         ensure!(!json!(all).to_string().contains("intern"), "{all:?}");
         Ok(())
     })
-}
-
-/// The three nodes, as their operator sees them.
-struct Site {
-    cluster: Cluster,
-}
-
-impl Site {
-    /// Runs `ottla` as a super user. The words of `line` are separated by single spaces.
-    fn run(&self, line: &str, input: &[u8]) -> Result<Output> {
-        let addresses = self.cluster.addresses();
-        programs::ottla(&Vec::from_iter(line.split(' ').chain(["-b", &addresses])), input)
-    }
-
-    /// Runs a command that must succeed, and returns its JSON output.
-    fn json(&self, line: &str) -> Result<Value> {
-        let output = self.run(&format!("{line} --json"), b"")?.ok()?;
-        serde_json::from_str(&output).with_context(|| format!("ottla {line}: {output}"))
-    }
-
-    fn restart_one_by_one(&mut self) -> Result<()> {
-        for id in self.cluster.ids() {
-            self.wait_until_in_sync()?;
-            self.cluster.stop(id)?;
-            self.cluster.start_again(id)?;
-        }
-        self.wait_until_in_sync()
-    }
-
-    fn wait_until_in_sync(&self) -> Result<()> {
-        self.cluster.wait_for_brokers()?;
-        for id in self.cluster.ids() {
-            eventually("each broker can stop", || self.json(&format!("broker can-stop {id}")))?;
-        }
-        Ok(())
-    }
 }
