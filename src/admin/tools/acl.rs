@@ -10,7 +10,7 @@ use host::task::compiled_once;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
-use model::acl::{Acl, AclFilter, AclOperation, AclPermissionType, PatternType, ResourceType};
+use model::acl::{Acl, AclFilter, AclOperation, AclPermissionType, PatternType, ResourceType, WILDCARD};
 use serde::Serialize;
 use sorting::Order as _;
 
@@ -185,12 +185,18 @@ async fn add(cluster: &mut Cluster, acls: &[Acl], is_dry_run: bool) -> Result<Re
     let mut changes = Changes::new(is_dry_run);
     for acl in acls {
         changes.warn(reach::warning(acl, Syntax::Options));
+        changes.warn(overriding_denial(cluster, acl).await);
     }
     if is_dry_run {
         let right = crate::rights::alter_cluster(cluster).await;
         for acl in acls {
             // DescribeAcls fails as CreateAcls would if the cluster has no authorizer.
-            changes.add(describe(acl), right.clone().and(read(cluster, &only(acl)).await.map(drop)));
+            let mut result = right.clone().and(read(cluster, &only(acl)).await.map(drop));
+            if result.is_ok() && acl.resource_name.is_empty() {
+                let reason = "the name or prefix is empty; for all names, use the literal name *";
+                result = Err(ToolError::kafka(model::ErrorCode::InvalidRequest, reason));
+            }
+            changes.add(describe(acl), result);
         }
         return Ok(changes.report("added"));
     }
@@ -198,6 +204,33 @@ async fn add(cluster: &mut Cluster, acls: &[Acl], is_dry_run: bool) -> Result<Re
         changes.add(describe(acl), result);
     }
     Ok(changes.report("added"))
+}
+
+/// Returns a warning if an ALLOW cannot help, because a denial covers all that it allows. Returns none if the ACLs
+/// cannot be read.
+async fn overriding_denial(cluster: &mut Cluster, allow: &Acl) -> Option<String> {
+    if allow.permission_type != AclPermissionType::Allow {
+        return None;
+    }
+    let filter = AclFilter {
+        pattern_type: PatternType::Match,
+        principal: None,
+        host: None,
+        operation: AclOperation::Any,
+        permission_type: AclPermissionType::Deny,
+        ..only(allow)
+    };
+    let covers = |denial: &&Acl| {
+        // The denial of one name leaves the other names of a prefix allowed.
+        let is_one_name = denial.pattern_type == PatternType::Literal && denial.resource_name != WILDCARD;
+        (allow.pattern_type == PatternType::Literal || !is_one_name)
+            && (denial.principal == allow.principal || denial.principal == "User:*")
+            && (denial.host == allow.host || denial.host == WILDCARD)
+            && (denial.operation == allow.operation || denial.operation == AclOperation::All)
+    };
+    let denials = read(cluster, &filter).await.ok()?;
+    let denial = describe(denials.iter().find(covers)?);
+    Some(format!("acl {}: it has no effect until you remove the denial {denial}", describe(allow)))
 }
 
 /// Returns the filter that matches exactly this ACL.
@@ -295,7 +328,7 @@ fn deletion(filters: &[AclFilter]) -> DeleteAclsRequest {
 
 /// Describes an ACL in one line, such as `ALLOW User:alice READ on TOPIC orders (LITERAL)`.
 pub fn describe(acl: &Acl) -> String {
-    let host = if acl.host == model::acl::WILDCARD { String::new() } else { format!(" from {}", acl.host) };
+    let host = if acl.host == WILDCARD { String::new() } else { format!(" from {}", acl.host) };
     format!(
         "{} {}{host} {} on {} {} ({})",
         acl.permission_type.name(),

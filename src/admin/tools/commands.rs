@@ -1,11 +1,16 @@
 //! Lets other front ends, such as the web console, run `ottla` commands on behalf of their users.
 
+use std::pin::Pin;
+
 use clap::Parser as _;
 use client::cluster::Cluster;
 use host::task::compiled_once;
+use tokio::sync::{mpsc, oneshot};
 
 use crate::error::ToolError;
 use crate::options::ClusterCommand;
+use crate::partition::ExecuteArgs;
+use crate::previewed::{Previewed, Values};
 use crate::report::Report;
 use crate::{acl, broker, configs, group, partition, quota, topic, txn, user};
 
@@ -45,31 +50,96 @@ pub(crate) enum Command {
 /// The arguments are invalid, or the command fails as a whole. Per-resource failures are in the report.
 #[compiled_once]
 pub async fn run(cluster: Cluster, args: &[String]) -> Result<Report, ToolError> {
-    run_until(cluster, args, std::future::pending()).await
+    run_until(cluster, parse(args)?, std::future::pending()).await
 }
 
-/// Runs a command as [`run`] does, but ends it if the caller stops waiting. Use it for commands that may take hours,
-/// which would otherwise keep the process from exiting.
+/// The rest of a command that waits for replicas to move, which may take hours. It then removes its throttle. Dropping
+/// this future ends the command, but not the moves.
+pub type Running = Pin<Box<dyn Future<Output = Result<Report, ToolError>> + Send>>;
+
+/// What has come of a confirmed command.
+pub struct Confirmed {
+    /// The result, or else the moves that have started.
+    pub report: Report,
+    /// The rest of the command, if it waits for moves.
+    pub rest: Option<Running>,
+}
+
+/// Runs a command as [`run`] does, with the values that its dry run has worked out. Returns when the command has ended,
+/// or has started moves that it must wait for. The command ends if the caller stops waiting.
 ///
 /// # Errors
 /// As for [`run`].
 #[compiled_once]
-pub async fn run_while_awaited(cluster: Cluster, args: &[String]) -> Result<Report, ToolError> {
-    let (_waiting, has_left) = tokio::sync::oneshot::channel::<()>();
-    run_until(cluster, args, async { drop(has_left.await) }).await
+pub async fn confirm(cluster: Cluster, args: &[String], previewed: Previewed) -> Result<Confirmed, ToolError> {
+    let (on_start, mut started) = mpsc::unbounded_channel();
+    let mut command = parse(args)?;
+    if let Some(execute) = command.execute_args() {
+        execute.on_start = Some(on_start);
+    }
+    command.adopt(previewed.0)?;
+    let mut rest: Running = Box::pin(async move {
+        let (_waiting, has_left) = oneshot::channel::<()>();
+        run_until(cluster, command, async { drop(has_left.await) }).await
+    });
+    tokio::select! {
+        biased;
+        Some(report) = started.recv() => Ok(Confirmed { report, rest: Some(rest) }),
+        report = &mut rest => Ok(Confirmed { report: report?, rest: None }),
+    }
 }
 
-async fn run_until(
-    mut cluster: Cluster,
-    args: &[String],
-    stop: impl Future<Output = ()> + Send + 'static,
-) -> Result<Report, ToolError> {
-    let command = Command::try_parse_from(args).map_err(|error| {
+fn parse(args: &[String]) -> Result<Command, ToolError> {
+    Command::try_parse_from(args).map_err(|error| {
         let message = error.to_string();
         // Drop clap's usage hints, which follow the first empty line.
         let message = message.split("\n\n").next().unwrap_or_default();
         ToolError::Usage(message.trim_start_matches("error: ").to_owned())
-    })?;
+    })
+}
+
+impl Command {
+    /// Returns the options of a command that moves replicas.
+    fn execute_args(&mut self) -> Option<&mut ExecuteArgs> {
+        match self {
+            Self::Partition(partition::Command::Move(args)) => Some(&mut args.execute),
+            Self::Broker(broker::Command::Drain { execute, .. }) => Some(execute),
+            Self::Cluster(crate::cluster::Command::Balance(args)) => Some(&mut args.execute),
+            _ => None,
+        }
+    }
+
+    /// Makes the command apply the values of its dry run, instead of working them out again.
+    fn adopt(&mut self, values: Values) -> Result<(), ToolError> {
+        let mismatch = || ToolError::Usage("the preview is that of another command".to_owned());
+        match values {
+            Values::None => {}
+            Values::Trim(offsets) => {
+                let Self::Topic(topic::Command::Trim(args)) = self else { return Err(mismatch()) };
+                args.previewed = Some(offsets);
+            }
+            Values::Seek { group, offsets } => {
+                let Self::Group(group::Command::Seek(_)) = self else { return Err(mismatch()) };
+                let entries = offsets.iter().map(|(it, offset)| format!("{},{},{offset}", it.topic, it.partition));
+                let target = format!("--to-offsets={}", Vec::from_iter(entries).join(" "));
+                *self = parse(&["group", "seek", &target, "--", &group].map(str::to_owned))?;
+            }
+            Values::Moves { moves, elections } => {
+                self.execute_args().ok_or_else(mismatch)?.previewed = Some(moves);
+                if let Self::Cluster(crate::cluster::Command::Balance(args)) = self {
+                    args.previewed_elections = Some(elections);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+async fn run_until(
+    mut cluster: Cluster,
+    command: Command,
+    stop: impl Future<Output = ()> + Send + 'static,
+) -> Result<Report, ToolError> {
     // Require complete results by default. Commands that only read switch to partial results themselves.
     cluster.require_complete_results();
     let result = host::task::detached(move || async move {

@@ -1,6 +1,7 @@
 //! `ottla config` (`ConfigCommand`). Quotas and users have their own tools.
 
 pub mod diff;
+pub mod inherited;
 mod resource;
 
 use std::collections::BTreeMap;

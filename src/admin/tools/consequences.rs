@@ -9,6 +9,7 @@ mod extent;
 pub mod key_order;
 mod removal;
 mod retention;
+mod segments;
 mod unread;
 
 pub use retention::all_topics;
@@ -165,6 +166,7 @@ impl Forecast {
         let mut removed = BTreeMap::new();
         if let Some(cluster) = cluster {
             removed = extent::measure(cluster, &cuts).await;
+            segments::add_deferred(cluster, &cuts, &mut removed).await;
             if let Some(groups) = unread::groups(cluster, &removed).await {
                 self.sees_all_groups = groups.is_complete;
                 self.groups = Some(groups.positions);
@@ -212,10 +214,12 @@ impl Forecast {
             records: None,
             bytes: None,
             is_estimate: known.iter().any(|removed| removed.is_estimate),
+            deferred_records: 0,
             unread: None,
         };
         if is_complete {
             removal.records = Some(known.iter().map(|removed| removed.records()).sum());
+            removal.deferred_records = known.iter().map(|removed| removed.deferred).sum();
             removal.bytes = known.iter().map(|removed| removed.bytes).sum();
             removal.unread = self.groups.as_ref().map(|groups| unread_records(groups, topic));
         }

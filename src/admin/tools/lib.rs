@@ -39,6 +39,7 @@ mod options;
 mod partition;
 mod password;
 mod patterns;
+mod previewed;
 mod printable;
 mod produce;
 mod profile;

@@ -14,6 +14,7 @@ mod plan;
 pub mod progress;
 mod reassign;
 mod reassignment_file;
+mod redundancy;
 pub mod replicas;
 mod skip;
 pub mod state;

@@ -10,7 +10,8 @@ pub use crate::cluster::health::controllers::problems as quorum_problems;
 pub use crate::cluster::health::{BusyClient, GroupWarning, busiest_clients, group_warnings, refusals};
 pub use crate::cluster::health::{Health, Problem, Severity, check as health};
 pub use crate::cluster::quorum::{Quorum, QuorumNode, Role, read as quorum};
-pub use crate::commands::{run, run_while_awaited};
+pub use crate::commands::{Confirmed, Running, confirm, run};
+pub use crate::configs::inherited::{Inherited, inherited as inherited_config};
 pub use crate::configs::{
     ComparedConfig, Resource, ResourceType as ConfigResourceType, alter as alter_configs, compared as compared_configs,
 };
@@ -25,7 +26,7 @@ pub use crate::group::describe::{DescribedGroup, groups as described_groups};
 pub use crate::group::events::{GroupEvent, events as group_events};
 pub use crate::group::in_flight::{DeliveryState, InFlight, RecordsInFlight, in_flight};
 pub use crate::group::lag::{Amount, Lag, first_unread_timestamps, lags};
-pub use crate::group::list::{ListedGroup, groups};
+pub use crate::group::list::{ListedGroup, find as find_group, groups};
 pub use crate::group::members::Member;
 pub use crate::group::offsets::PartitionOffset;
 pub use crate::group::streams::{Subtopology, Tasks};
@@ -38,6 +39,7 @@ pub use crate::partition::progress::{Copied, Pace, bytes_copied};
 pub use crate::partition::state::{
     PartitionState, read_for_display as partitions, read_metadata as partition_states, reassignments,
 };
+pub use crate::previewed::Previewed;
 pub use crate::report::{Report, write_stdout};
 pub use crate::rule::{ListedRule, rules};
 pub use crate::schema::client::RegistryClient;
@@ -55,7 +57,7 @@ pub use crate::traffic::{hot_brokers, read as traffic};
 pub use crate::txn::blocking::{BlockingTransaction, BlockingTransactions, blocking};
 pub use crate::txn::list::{ListedTransaction, all as transactions};
 pub use crate::txn::producers::Producer;
-pub use crate::units::{config_value, parse_size};
+pub use crate::units::{config_value, parse_size, plain_number, quota_value};
 pub use client::cluster::{Address, Cluster, CoordinatorType, Dialer, Missing, MissingList};
 pub use client::consumer::Position;
 pub use client::producer::{NewRecord, produce};

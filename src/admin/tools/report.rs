@@ -8,6 +8,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::error::{ErrorReport, ToolError};
+use crate::previewed::Values;
 use crate::printable::{printable, printable_lines};
 
 /// The line that ends a dry run whose output would otherwise look like that of the real change.
@@ -33,6 +34,10 @@ pub struct Report {
     warnings: Vec<String>,
     /// The error that ended the command midway.
     error: Option<ToolError>,
+    /// What a dry run has worked out.
+    previewed: Values,
+    /// True if the change has begun, and the cluster is still working on it.
+    is_unfinished: bool,
 }
 
 /// A part of a result that could not be found out.
@@ -73,6 +78,8 @@ impl Report {
             missing: Vec::new(),
             warnings: Vec::new(),
             error: None,
+            previewed: Values::None,
+            is_unfinished: false,
         }
     }
 
@@ -127,6 +134,25 @@ impl Report {
     /// Returns the warnings, such as how many records a change removes.
     pub fn warnings(&self) -> &[String] {
         &self.warnings
+    }
+
+    /// Records the values that a dry run has worked out.
+    pub(crate) fn previewing(self, previewed: Values) -> Self {
+        Self { previewed, ..self }
+    }
+
+    pub(crate) fn previewed(&self) -> &Values {
+        &self.previewed
+    }
+
+    /// Records that the change has begun, and that the cluster is still working on it.
+    pub(crate) fn unfinished(self) -> Self {
+        Self { is_unfinished: true, ..self }
+    }
+
+    /// Returns true if the change has begun, and the cluster is still working on it.
+    pub fn is_unfinished(&self) -> bool {
+        self.is_unfinished
     }
 
     /// Returns what the output lacks.

@@ -1,6 +1,6 @@
 //! Sizes and durations with units, such as `10GiB` and `7d`, in options and configuration values.
 
-use config::Scope;
+use config::{ConfigType, Scope};
 
 use crate::error::ToolError;
 use crate::time::parse_duration;
@@ -18,8 +18,43 @@ pub fn parse_size<T: TryFrom<i64>>(text: &str) -> Result<T, String> {
         [prefix, b'i', b'b'] => power(prefix).map(|power| 1024_i64.pow(power)),
         _ => None,
     };
-    let size = factor.and_then(|factor| scaled(number.trim_end(), factor)).and_then(|size| size.try_into().ok());
+    let size = factor.and_then(|factor| scaled(&plain_number(number), factor)).and_then(|size| size.try_into().ok());
     size.ok_or_else(|| format!("{text} is not a size such as 1048576, 500MB or 10GiB"))
+}
+
+/// Parses a number of bytes per second, as [`parse_size`] does. It may end in `/s`.
+///
+/// # Errors
+/// As for [`parse_size`].
+pub fn parse_rate<T: TryFrom<i64>>(text: &str) -> Result<T, String> {
+    parse_size(text.strip_suffix("/s").unwrap_or(text))
+}
+
+/// Turns a number as the console prints it, such as `−1,234`, into `-1234`. A comma is removed only if it separates
+/// groups of three digits, so `1,5` stays invalid.
+pub fn plain_number(text: &str) -> String {
+    let text = text.trim().replace('−', "-");
+    let mut groups = text.trim_start_matches(['-', '+']).split(',');
+    let is_digits = |group: &str| group.bytes().all(|byte| byte.is_ascii_digit());
+    let first = groups.next().unwrap_or_default();
+    let is_first_valid = is_digits(first) && (1..=3).contains(&first.len()) && !first.starts_with('0');
+    if is_first_valid && groups.all(|group| group.len() == 3 && is_digits(group)) {
+        text.replace(',', "")
+    } else {
+        text
+    }
+}
+
+/// Parses a duration as [`parse_duration`] does, or as the console prints it: `7 days`, `2.5 h` or `30 min`.
+fn parse_printed_duration(text: &str) -> Result<i64, String> {
+    let Some((number, unit)) = text.split_once(' ') else { return parse_duration(text) };
+    let unit = match unit {
+        "day" | "days" => "d",
+        "hour" | "hours" => "h",
+        "min" | "minute" | "minutes" => "m",
+        other => other,
+    };
+    parse_duration(&format!("{}{unit}", plain_number(number))).or_else(|_| parse_duration(text))
 }
 
 /// Formats a number of bytes, such as `512 B` or `1.5 GiB`.
@@ -51,23 +86,42 @@ pub fn scaled(number: &str, factor: i64) -> Option<i64> {
     (digits.checked_mul(factor.into())? / divisor).try_into().ok()
 }
 
-/// Returns a configuration value as Kafka takes it. Converts the units in the value of a key that Kafka counts in bytes
-/// or milliseconds, and leaves all other values to the broker.
+/// The ends of the keys that are durations, with their units in milliseconds.
+const TIME_KEYS: [(&str, i64); 4] = [(".ms", 1), (".seconds", 1_000), (".minutes", 60_000), (".hours", 3_600_000)];
+
+/// Returns a configuration value as Kafka takes it. For a known key that is a number, converts units, `unlimited` and
+/// commas between groups of digits. Leaves all other values to the broker.
 ///
 /// # Errors
 /// The unit does not fit the key.
 pub fn config_value(key: &str, value: &str) -> Result<String, ToolError> {
-    let is_iso_duration = key.ends_with(".ms") && value.starts_with(['P', 'p']);
+    let scopes = [Scope::Topic, Scope::Broker, Scope::Group, Scope::ClientMetrics];
+    let kind = scopes.into_iter().find_map(|scope| config::key(scope, key)).map(|key| key.kind);
+    let is_rate = key.ends_with(".throttled.rate") || key.ends_with(".bytes.per.second");
+    if !matches!(kind, Some(ConfigType::Short | ConfigType::Int | ConfigType::Long | ConfigType::Double)) {
+        return Ok(value.to_owned());
+    }
+    if value == "unlimited" {
+        // Only a retention has -1 for this. In other keys, -1 may mean a default or "off".
+        return Ok(match kind {
+            _ if key.contains("retention.") && !key.contains("delete.") => "-1".to_owned(),
+            Some(ConfigType::Long) => i64::MAX.to_string(),
+            _ => value.to_owned(),
+        });
+    }
+    let time_unit = TIME_KEYS.into_iter().find(|(end, _)| key.ends_with(end));
+    let is_iso_duration = time_unit.is_some() && value.starts_with(['P', 'p']);
     let has_unit = (is_iso_duration || value.starts_with(|c: char| c.is_ascii_digit()))
         && value.ends_with(|c: char| c.is_ascii_alphabetic());
-    let scopes = [Scope::Topic, Scope::Broker, Scope::Group, Scope::ClientMetrics];
-    let is_known = scopes.into_iter().any(|scope| config::key(scope, key).is_some());
-    let is_rate = key.ends_with(".throttled.rate");
-    let number = match key {
-        _ if !has_unit || !(is_known || is_rate) => return Ok(value.to_owned()),
-        _ if key.ends_with(".ms") => parse_duration(value),
-        _ if key.split('.').any(|word| word == "bytes") || is_rate => parse_size(value),
-        _ => return Ok(value.to_owned()),
+    let number = match time_unit {
+        _ if !has_unit => return Ok(plain_number(value)),
+        Some((end, unit_ms)) => parse_printed_duration(value).and_then(|ms| match ms % unit_ms {
+            0 => Ok(ms / unit_ms),
+            _ => Err(format!("{value} is not a whole number of {}", &end[1..])),
+        }),
+        None if is_rate => parse_rate(value),
+        None if key.split('.').any(|word| word == "bytes") || key.ends_with("buffer.size") => parse_size(value),
+        None => return Ok(value.to_owned()),
     };
     number.map(|number: i64| number.to_string()).map_err(|reason| ToolError::Usage(format!("{key}: {reason}")))
 }
@@ -77,8 +131,8 @@ pub fn config_value(key: &str, value: &str) -> Result<String, ToolError> {
 /// # Errors
 /// The value is no such number.
 pub fn quota_value(key: &str, value: &str) -> Result<f64, ToolError> {
-    let size = || parse_size::<i64>(value).ok().filter(|_| key.ends_with("_byte_rate")).map(|bytes| bytes as f64);
-    let number = value.parse().ok().or_else(size);
+    let size = || parse_rate::<i64>(value).ok().filter(|_| key.ends_with("_byte_rate")).map(|bytes| bytes as f64);
+    let number = plain_number(value).parse().ok().or_else(size);
     number.ok_or_else(|| ToolError::Usage(format!("the value of {key} is not a number: {value}")))
 }
 
@@ -106,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn only_keys_in_bytes_or_milliseconds_have_their_units_converted() {
+    fn only_keys_that_are_sizes_or_durations_have_their_units_converted() {
         for (entry, expected) in [
             ("retention.ms=7d", Some("604800000")),
             ("retention.ms=PT2H30M", Some("9000000")),
@@ -115,7 +169,17 @@ mod tests {
             ("log.cleaner.io.max.bytes.per.second=1MB", Some("1000000")),
             ("leader.replication.throttled.rate=1MiB", Some("1048576")),
             ("ssl.key.password=7d", Some("7d")),
-            ("log.retention.hours=7d", Some("7d")),
+            ("log.retention.hours=7d", Some("168")),
+            ("log.retention.hours=90m", None),
+            ("retention.ms=7 days", Some("604800000")),
+            ("retention.ms=30 min", Some("1800000")),
+            ("retention.ms=unlimited", Some("-1")),
+            ("flush.ms=unlimited", Some("9223372036854775807")),
+            ("follower.replication.throttled.rate=10 MiB/s", Some("10485760")),
+            ("flush.messages=1,234", Some("1234")),
+            ("flush.messages=1,5", Some("1,5")),
+            ("retention.bytes=0,500 GiB", None),
+            ("leader.replication.throttled.replicas=1,234", Some("1,234")),
             ("retention.ms=10GiB", None),
             ("retention.ms=1M", None),
             ("segment.bytes=7d", None),

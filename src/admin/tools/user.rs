@@ -150,6 +150,15 @@ async fn read(cluster: &mut Cluster, users: &[String]) -> Result<Vec<ListedUser>
     Ok(found)
 }
 
+/// Returns a warning if a user name is probably not the one that a client will log in with.
+fn name_warning(name: &str) -> Option<String> {
+    if name.trim() != name {
+        return Some(format!("the name {name:?} starts or ends with white space, which its clients must send too"));
+    }
+    let plain = name.strip_prefix("User:")?;
+    Some(format!("the user {name} gets the principal User:{name}; for the principal {name}, name the user {plain}"))
+}
+
 async fn set(cluster: &mut Cluster, args: SetArgs) -> Result<Report, ToolError> {
     let mut mechanisms = args.mechanism.iter().copied().collect_set();
     if mechanisms.is_empty() {
@@ -162,7 +171,8 @@ async fn set(cluster: &mut Cluster, args: SetArgs) -> Result<Report, ToolError> 
         mechanisms.insert(ScramMechanism::Sha512);
     }
     let credentials = Vec::from_iter(mechanisms.iter().map(|mechanism| (args.user.clone(), *mechanism as i8)));
-    let changes = warned(cluster, &credentials, args.dry_run).await;
+    let mut changes = warned(cluster, &credentials, args.dry_run).await;
+    changes.warn(name_warning(&args.user));
     if args.dry_run {
         let right = crate::rights::alter_cluster(cluster).await;
         return Ok(with_results(changes, Results::from([(args.user, right)])).report("set"));

@@ -86,7 +86,12 @@ pub async fn why(cluster: &mut Cluster, args: &WhyArgs) -> Result<Report, ToolEr
     let groups = args.member_of.iter().map(|name| name.strip_prefix("Group:").unwrap_or(name).to_owned()).collect_set();
     let client = Client::new(&KafkaPrincipal::parse(&args.principal), args.host.clone()).in_groups(&groups.into());
     let rule = authorizer.authorize(&image(&acls), &client, args.operation, (*resource_type, name));
-    let mut reason = reason(&rule, &args.principal, !acls.is_empty());
+    let mut reason = reason(&rule, &args.principal);
+    // Whoever gives the super users is taken to know the brokers' settings.
+    if rule == (Rule::Default { is_allowed: false }) && args.super_users.is_none() {
+        let or_setting = if acls.is_empty() { ", or the brokers have allow.everyone.if.no.acl.found=true" } else { "" };
+        reason += &format!(" (unless {} is one of the brokers' super.users{or_setting})", args.principal);
+    }
     let of_groups = acls.iter().map(|acl| acl.principal.as_str()).filter(|it| it.starts_with("Group:")).collect_set();
     if args.member_of.is_empty() && !of_groups.is_empty() && rule != Rule::SuperUser {
         reason += &format!("; there are ACLs for {} too: see --member-of", Vec::from_iter(of_groups).join(", "));
@@ -110,17 +115,14 @@ fn image(acls: &[Acl]) -> Acls {
     image.acls
 }
 
-fn reason(rule: &Rule, principal: &str, has_acls: bool) -> String {
+fn reason(rule: &Rule, principal: &str) -> String {
     match rule {
         Rule::SuperUser => format!("{principal} is a super user"),
         Rule::Acl(acl) => format!("by the ACL {}", describe(acl)),
         Rule::Default { is_allowed: true } => {
             "the resource has no ACL, and allow.everyone.if.no.acl.found is true".to_owned()
         }
-        Rule::Default { is_allowed: false } => {
-            let or_setting = if has_acls { "" } else { ", or the brokers have allow.everyone.if.no.acl.found=true" };
-            format!("no ACL allows it (unless {principal} is one of the brokers' super.users{or_setting})")
-        }
+        Rule::Default { is_allowed: false } => "no ACL allows it".to_owned(),
     }
 }
 
@@ -146,7 +148,7 @@ mod tests {
         let client = Client::new(&KafkaPrincipal::user("alice"), WILDCARD.to_owned());
         let explain = |operation| {
             let rule = Authorizer::default().authorize(&acls, &client, operation, (ResourceType::Topic, "orders"));
-            reason(&rule, "User:alice", true)
+            reason(&rule, "User:alice")
         };
         assert_eq!(explain(AclOperation::Write), "by the ACL DENY User:alice WRITE on TOPIC ord (PREFIXED)");
         assert_eq!(explain(AclOperation::Read), "by the ACL ALLOW User:alice ALL on TOPIC orders (LITERAL)");

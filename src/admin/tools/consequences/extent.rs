@@ -64,6 +64,8 @@ pub struct Removed {
     pub bytes: Option<i64>,
     /// True if the result is an estimate that assumes records of equal size.
     pub is_estimate: bool,
+    /// How many of the records may stay for now, because their segment also has records that are kept.
+    pub deferred: i64,
 }
 
 impl Removed {
@@ -130,14 +132,14 @@ fn removed(cut: Cut, extent: &Extent, first_kept: Option<i64>) -> Option<Removed
     };
     let offsets = start..new_start.clamp(start, end);
     if offsets.is_empty() {
-        return Some(Removed { offsets, bytes: Some(0), is_estimate: false });
+        return Some(Removed { offsets, bytes: Some(0), is_estimate: false, deferred: 0 });
     }
     let bytes = size.map(|size| share(size, offsets.end - start, end - start));
-    Some(Removed { is_estimate: offsets.end < end, offsets, bytes })
+    Some(Removed { is_estimate: offsets.end < end, offsets, bytes, deferred: 0 })
 }
 
 /// Returns `amount * part / whole`.
-fn share(amount: i64, part: i64, whole: i64) -> i64 {
+pub fn share(amount: i64, part: i64, whole: i64) -> i64 {
     i64::try_from(i128::from(amount) * i128::from(part) / i128::from(whole.max(1))).unwrap_or(i64::MAX)
 }
 

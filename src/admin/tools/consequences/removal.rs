@@ -19,6 +19,8 @@ pub struct Removal {
     /// True if `bytes` is an estimate. If only part of a partition is removed, its size is estimated from the average
     /// record size.
     pub is_estimate: bool,
+    /// How many of `records` a new retention may leave readable for now, because brokers delete only whole segments.
+    pub deferred_records: i64,
     /// The groups that have not read all of these records; null if that is unknown.
     pub unread: Option<Vec<UnreadRecords>>,
 }
@@ -60,7 +62,12 @@ impl Removal {
             Cause::Retention => "the new retention",
             Cause::Compaction => "compaction keeps only the latest record of each key, and",
         };
-        let verb = if is_dry_run { "would remove" } else { "removes" };
+        let verb = match (is_dry_run, self.deferred_records) {
+            (true, 0) => "would remove",
+            (false, 0) => "removes",
+            (true, _) => "would expire",
+            (false, _) => "expires",
+        };
         let start = format!("topic {}: {subject} {verb}", self.topic);
         let Some(records) = self.records else {
             return Some(format!("{start} an unknown number of records: the brokers do not tell enough"));
@@ -79,6 +86,18 @@ impl Removal {
             }
             None => "; it is not known which groups have read them".to_owned(),
         };
-        Some(format!("{start} {bound}{} ({size}){groups}", counted(records, "record")))
+        Some(format!("{start} {bound}{} ({size}){groups}{}", counted(records, "record"), self.timing(records)))
+    }
+
+    /// Says which of the records that a new retention expires go now, and which later.
+    fn timing(&self, records: i64) -> String {
+        let until = "until their segment has rolled and all of it has expired";
+        match (records - self.deferred_records, self.deferred_records) {
+            (_, 0) => String::new(),
+            (0, _) => format!("; brokers delete only whole segments, so they may all stay readable {until}"),
+            (now, later) => {
+                format!("; about {now} go at the next retention check, and {later} may stay readable {until}")
+            }
+        }
     }
 }

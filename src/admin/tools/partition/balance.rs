@@ -29,6 +29,7 @@ use super::state::{self, PartitionState};
 use crate::connect::command_line;
 use crate::error::ToolError;
 use crate::hidden::HiddenTopics;
+use crate::previewed::Values;
 use crate::report::{DRY_RUN, Report, Table, counted, lines, note};
 use crate::traffic::{self, TrafficScope, format_rate};
 use planner::{Partition, Tolerance};
@@ -48,7 +49,10 @@ pub struct BalanceArgs {
     #[arg(long, conflicts_with = "disk_tolerance")]
     traffic: bool,
     #[command(flatten)]
-    execute: ExecuteArgs,
+    pub(crate) execute: ExecuteArgs,
+    /// The elections that a dry run has shown, which replace those of the command's own plan.
+    #[arg(skip)]
+    pub(crate) previewed_elections: Option<BTreeMap<Key, i32>>,
 }
 
 /// What balancing would do.
@@ -130,9 +134,10 @@ pub struct Balanced {
 pub async fn run(cluster: &mut Cluster, args: &BalanceArgs) -> Result<Report, ToolError> {
     let BalancePlan { brokers, moves, bytes_to_copy, elections, early_elections, too_young, too_hot, warnings, .. } =
         read_plan(cluster, args).await?;
+    let elections = args.previewed_elections.clone().unwrap_or(elections);
     let early_elections = if args.traffic { early_elections } else { BTreeMap::new() };
     let extras = Extras { warnings, early_elections, ..Extras::default() };
-    let moved = execute_with(cluster, moves, Vec::new(), &args.execute, extras).await?;
+    let moved = execute_with(cluster, moves.clone(), Vec::new(), &args.execute, extras).await?;
     let mut failure = moved.error().cloned();
     if failure.is_none() && !args.execute.dry_run && !args.execute.no_wait && args.execute.throttle.is_none() {
         // An earlier run may have left its throttle.
@@ -164,9 +169,11 @@ pub async fn run(cluster: &mut Cluster, args: &BalanceArgs) -> Result<Report, To
     let end = if args.execute.dry_run { DRY_RUN.to_owned() } else { lines(&failed_elections) };
     let text = format!("{}\n{caveat}{table}\n{summary}\n{end}", moved.text().trim_end_matches(DRY_RUN));
     let has_failures = moved.has_failures() || !failed_elections.is_empty();
+    let previewed = Values::Moves { moves, elections: elections.clone() };
     let (elections, moves) = (elections.len(), moved.json().clone());
     Ok(Report::new(text, &Balanced { brokers, bytes_to_copy, elections, failed_elections, too_young, too_hot, moves })
         .with_warnings(moved.warnings().to_vec())
+        .previewing(previewed)
         .failed_if(has_failures)
         .ended_by(failure))
 }

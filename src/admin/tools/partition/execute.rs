@@ -10,22 +10,24 @@ use kafka_protocol::messages::alter_partition_reassignments_request::{Reassignab
 use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId};
 use model::ErrorCode;
 use sorting::Collect as _;
+use tokio::sync::mpsc::UnboundedSender;
 
 use super::log_dirs::{self, DirMove};
 use super::outcome::{Errors, Key, MoveState, key, report};
 use super::plan::{Move, Plan};
 use super::progress::Progress;
 use super::throttle::{self, PreviousRates};
-use super::{handover, low_throttle, state};
+use super::{handover, low_throttle, redundancy, state};
 use crate::connect::command_line;
 use crate::error::{self, ToolError};
+use crate::previewed::Values;
 use crate::report::{Report, note};
 
 /// The options of commands that move replicas. The move continues if the command is interrupted.
 #[derive(Debug, clap::Args)]
 pub struct ExecuteArgs {
     /// Throttles the move to this many bytes per second on each broker, such as 50MiB, until the move ends.
-    #[arg(long, value_name = "BYTES", value_parser = crate::units::parse_size::<u64>)]
+    #[arg(long, value_name = "BYTES", value_parser = parse_throttle)]
     pub throttle: Option<u64>,
     /// Only shows the plan.
     #[arg(long)]
@@ -33,6 +35,32 @@ pub struct ExecuteArgs {
     /// Returns once the moves have started. Run `ottla partition move --wait` later to remove the throttle.
     #[arg(long, conflicts_with = "dry_run")]
     pub no_wait: bool,
+    /// The moves that a dry run has shown, which replace the command's own plan.
+    #[arg(skip)]
+    pub previewed: Option<Plan>,
+    /// Gets a report as soon as the moves have started, while the command goes on waiting for them.
+    #[arg(skip)]
+    pub on_start: Option<UnboundedSender<Report>>,
+}
+
+impl ExecuteArgs {
+    /// Announces that moves have started. From here on, the command uses the connection that outlasts the user's login.
+    pub(super) fn announce_start(&self, cluster: &mut Cluster, report: impl FnOnce() -> Report) {
+        if let Some(on_start) = &self.on_start {
+            // Ignore an error: it means that nobody waits for the report.
+            let _ = on_start.send(report().unfinished());
+        }
+        if let Some(successor) = cluster.successor.take() {
+            *cluster = *successor;
+        }
+    }
+}
+
+fn parse_throttle(text: &str) -> Result<u64, String> {
+    match crate::units::parse_rate(text)? {
+        0 => Err("with a throttle of 0, no move would ever end; for no limit, give no throttle".to_owned()),
+        rate => Ok(rate),
+    }
 }
 
 /// The polling interval for reassignments in progress.
@@ -71,6 +99,9 @@ pub async fn execute_with(
     args: &ExecuteArgs,
     extras: Extras,
 ) -> Result<Report, ToolError> {
+    if let Some(previewed) = &args.previewed {
+        plan.clone_from(previewed);
+    }
     plan.retain(|planned| planned.from != planned.to || planned.is_reassigning);
     let mut errors = Errors { moves: extras.refused, warnings: extras.warnings, ..Errors::default() };
     let mut feasible = Plan::new();
@@ -81,6 +112,7 @@ pub async fn execute_with(
             feasible.push(planned.clone());
         }
     }
+    errors.warnings.extend(redundancy::warnings(cluster, &feasible).await);
     if let Some(rate) = args.throttle {
         errors.warnings.extend(low_throttle::of_plan(cluster, &feasible, rate).await);
     }
@@ -89,7 +121,11 @@ pub async fn execute_with(
         if !plan.is_empty() || !dir_moves.is_empty() {
             crate::rights::alter_cluster(cluster).await?;
         }
-        return Ok(report(&plan, &dir_moves, state, &errors, true).with_warnings(errors.warnings));
+        if args.throttle.is_some() {
+            throttle::check_rights(cluster, &throttle::copies(&feasible, &[])).await?;
+        }
+        let report = report(&plan, &dir_moves, state, &errors, true).with_warnings(errors.warnings);
+        return Ok(report.previewing(Values::Moves { moves: plan, elections: BTreeMap::new() }));
     }
     // Print the warnings now, because the report comes only when the moves have ended.
     for warning in &errors.warnings {
@@ -114,8 +150,9 @@ pub async fn execute_with(
             hint += &format!(", and `{}` removes their throttle", command_line(cluster, "partition move --wait"));
         }
         crate::interruption::record(|| report(&plan, &dir_moves, state, &errors, false).with_warnings([hint]));
-        if let Some(successor) = cluster.successor.take() {
-            *cluster = *successor;
+        if plan.iter().any(|planned| !errors.moves.contains_key(&key(planned))) {
+            let started = || report(&plan, &dir_moves, state, &errors, false).with_warnings(errors.warnings.clone());
+            args.announce_start(cluster, started);
         }
         if !extras.early_elections.is_empty() {
             // Ignore any error. The election after the moves repeats this election, and reports what fails.

@@ -17,6 +17,7 @@ use super::state::PartitionState;
 use super::{Selection, healing, low_throttle, state, throttle};
 use crate::connect::command_line;
 use crate::error::ToolError;
+use crate::previewed::Values;
 use crate::report::{Report, note};
 
 /// The options of `ottla partition move`.
@@ -44,7 +45,7 @@ pub struct MoveArgs {
     #[arg(long, conflicts_with_all = ["topic", "reassignment_json_file", "dry_run", "no_wait"])]
     wait: bool,
     #[command(flatten)]
-    execute: ExecuteArgs,
+    pub(crate) execute: ExecuteArgs,
 }
 
 pub async fn run(cluster: &mut Cluster, args: &MoveArgs) -> Result<Report, ToolError> {
@@ -98,8 +99,11 @@ async fn steer(cluster: &mut Cluster, args: &MoveArgs) -> Result<Report, ToolErr
             note(format!("warning: {warning}"));
             errors.warnings.push(warning);
         }
-        if !args.execute.dry_run && !moving.is_empty() {
+        if args.execute.dry_run {
+            throttle::check_rights(cluster, &moving).await?;
+        } else if !moving.is_empty() {
             throttle::change(cluster, &moving, rate).await?;
+            args.execute.announce_start(cluster, || report(&moving, &[], MoveState::Started, &errors, false));
             if !args.wait {
                 let command = command_line(cluster, "partition move --wait");
                 note(format!("the throttle is changed; `{command}` removes it when the moves end"));
@@ -141,14 +145,22 @@ async fn cancel(cluster: &mut Cluster, args: &MoveArgs, file: Option<Reassignmen
     let partitions = read_partitions(cluster, args, file.as_ref()).await?;
     let listed: Option<Vec<Key>> =
         file.map(|file| file.plan(&partitions)).transpose()?.map(|plan| plan.iter().map(key).collect());
-    let plan: Plan = partitions
+    let mut plan: Plan = partitions
         .into_iter()
         .filter(PartitionState::is_reassigning)
         .map(|it| Move { from: it.target(), ..Move::new(&it, it.original()) })
         .filter(|planned| listed.as_ref().is_none_or(|listed| listed.contains(&key(planned))))
         .collect();
+    if let Some(previewed) = &args.execute.previewed {
+        let shown = previewed.iter().map(key).collect_set();
+        plan.retain(|planned| shown.contains(&key(planned)));
+    }
+    if args.execute.dry_run && !plan.is_empty() {
+        crate::rights::alter_cluster(cluster).await?;
+    }
     if args.execute.dry_run || plan.is_empty() {
-        return Ok(report(&plan, &[], MoveState::Planned, &Errors::default(), args.execute.dry_run));
+        let report = report(&plan, &[], MoveState::Planned, &Errors::default(), args.execute.dry_run);
+        return Ok(report.previewing(Values::Moves { moves: plan, elections: Default::default() }));
     }
     let errors = Errors { moves: execute::alter(cluster, &plan, true).await?, ..Errors::default() };
     let cleaned = async {

@@ -14,6 +14,7 @@ use client::cluster::Cluster;
 use client::leaders;
 use client::protocol::joined;
 use model::ErrorCode;
+use model::acl::AclOperation;
 use sorting::Collect as _;
 
 use super::outcome::key;
@@ -23,6 +24,7 @@ use crate::configs::{self, Configs, Resource};
 use crate::connect::command_line;
 use crate::error::ToolError;
 use crate::report::note;
+use crate::rights;
 
 const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 /// The topic configurations that list the throttled replicas, as `[leader, follower]`.
@@ -59,6 +61,22 @@ pub fn copies(plan: &[Move], partitions: &[PartitionState]) -> Vec<Move> {
     moves.extend(in_progress.filter(|it| !planned.contains(&key(it))));
     moves.retain(|it| it.added().next().is_some());
     moves
+}
+
+/// Checks, for a dry run, that the client may throttle these moves.
+///
+/// # Errors
+/// The client may not alter the configs of the brokers, or of one of the topics.
+pub async fn check_rights(cluster: &mut Cluster, moves: &[Move]) -> Result<(), ToolError> {
+    let topics = moves.iter().map(|planned| planned.topic.as_str()).collect_set();
+    if topics.is_empty() {
+        return Ok(());
+    }
+    rights::on_cluster(cluster, AclOperation::AlterConfigs).await?;
+    for topic in topics {
+        rights::on_topic(cluster, topic, AclOperation::AlterConfigs).await?;
+    }
+    Ok(())
 }
 
 /// Throttles the moves in `plan` to `rate` bytes per second on each broker. Also throttles the moves that are already

@@ -55,6 +55,9 @@ pub struct DeleteArgs {
     dry_run: bool,
 }
 
+/// The most metadata records that the controller writes for one request (`QuorumController.MAX_RECORDS_PER_USER_OP`).
+const MAX_NEW_PARTITIONS: i64 = 10_000;
+
 /// The result for each topic.
 pub type Outcomes = BTreeMap<String, Result<(), ToolError>>;
 
@@ -143,7 +146,21 @@ pub async fn grow_all(cluster: &mut Cluster, topics: &[(&str, i32)], is_dry_run:
         .with_timeout_ms(cluster.timeout_ms())
         .with_validate_only(is_dry_run);
     let results = cluster.call(&request).await?.results.into_iter();
-    Ok(results.map(|it| (it.name.to_string(), error::check(it.error_code, it.error_message.as_deref()))).collect_map())
+    let may_be_too_many = topics.iter().map(|(_, count)| i64::from(*count)).sum::<i64>() > MAX_NEW_PARTITIONS;
+    let explain = |error: ToolError| {
+        // The controller refuses too large a request with this code, and gives no reason in the response or its log.
+        if may_be_too_many && error.is(ErrorCode::UnknownServerError) {
+            let reason = format!("one request can add at most {MAX_NEW_PARTITIONS} partitions; add them in steps");
+            return ToolError::kafka(ErrorCode::InvalidPartitions, reason);
+        }
+        error
+    };
+    let mut outcomes = Outcomes::new();
+    for result in results {
+        let outcome = error::check(result.error_code, result.error_message.as_deref());
+        outcomes.insert(result.name.to_string(), outcome.map_err(explain));
+    }
+    Ok(outcomes)
 }
 
 fn config_changes(args: &AlterArgs, topics: &[String]) -> ConfigChanges {

@@ -19,6 +19,7 @@ use crate::completion;
 use crate::configs::{self, Resource};
 use crate::consequences::Forecast;
 use crate::error::ToolError;
+use crate::previewed::Values;
 use crate::report::Report;
 use crate::selection::{self, TopicPartitions};
 use crate::{rights, rule};
@@ -45,6 +46,9 @@ pub struct TrimArgs {
     /// Only checks whether the records could be deleted.
     #[arg(long)]
     dry_run: bool,
+    /// The offsets that a dry run has shown, which replace those of the options.
+    #[arg(skip)]
+    pub(crate) previewed: Option<BTreeMap<TopicPartition, i64>>,
 }
 
 /// The contents of the file given with `--offset-json-file`.
@@ -61,15 +65,20 @@ struct PartitionOffset {
 }
 
 pub async fn trim(cluster: &mut Cluster, args: &TrimArgs) -> Result<Report, ToolError> {
-    let offsets = match &args.offset_json_file {
-        Some(file) => read(file)?,
-        None => {
+    let mut offsets = match (&args.previewed, &args.offset_json_file) {
+        (Some(offsets), _) => offsets.clone(),
+        (None, Some(file)) => read(file)?,
+        (None, None) => {
             let selected = selection::select(cluster, &args.partitions).await?;
             leaders::at(&selected, args.to_offset.unwrap_or(HIGH_WATERMARK))
         }
     };
+    let checked = if args.dry_run { Some(check(cluster, &mut offsets).await?) } else { None };
     let mut forecast = Forecast::of_trim(cluster, &offsets).await;
-    let results = if args.dry_run { check(cluster, &offsets).await? } else { delete(cluster, &offsets).await? };
+    let results = match checked {
+        Some(results) => results,
+        None => delete(cluster, &offsets).await?,
+    };
     let mut changes = Changes::new(args.dry_run);
     for (partition, result) in results {
         if result.is_err() {
@@ -78,7 +87,7 @@ pub async fn trim(cluster: &mut Cluster, args: &TrimArgs) -> Result<Report, Tool
         changes.add(partition.to_string(), result);
     }
     changes.add_forecast(&forecast);
-    Ok(changes.report("trimmed"))
+    Ok(changes.report("trimmed").previewing(Values::Trim(offsets)))
 }
 
 async fn delete(
@@ -119,16 +128,22 @@ async fn delete(
     Ok(explained)
 }
 
-/// Returns what DeleteRecords would answer for each partition.
+/// Returns what DeleteRecords would answer for each partition. In `offsets`, replaces [`HIGH_WATERMARK`] with the offset
+/// that it stands for now.
 async fn check(
     cluster: &mut Cluster,
-    offsets: &BTreeMap<TopicPartition, i64>,
+    offsets: &mut BTreeMap<TopicPartition, i64>,
 ) -> Result<BTreeMap<TopicPartition, Result<(), ToolError>>, ToolError> {
     let mut topics = BTreeMap::new();
     for topic in leaders::by_topic(offsets.keys()).into_keys() {
         topics.insert(topic.clone(), check_topic(cluster, &topic).await);
     }
     let ends = leaders::list_offsets(cluster, &leaders::at(offsets.keys(), LATEST), false).await?;
+    for (partition, offset) in offsets.iter_mut() {
+        if let (HIGH_WATERMARK, Some(Ok(end))) = (*offset, ends.get(partition)) {
+            *offset = *end;
+        }
+    }
     let check = |partition: &TopicPartition, end: Result<i64, ClientError>| {
         topics.get(&partition.topic).cloned().transpose()?;
         let (offset, end) = (offsets.get(partition).copied().unwrap_or_default(), end?);

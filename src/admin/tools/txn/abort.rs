@@ -1,11 +1,13 @@
 //! `ottla txn abort` and `ottla txn terminate`.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use client::cluster::{Cluster, CoordinatorType};
 use client::leaders;
 use client::protocol::string;
-use kafka_protocol::messages::{InitProducerIdRequest, TransactionalId};
+use host::clock::monotonic;
+use kafka_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, TransactionalId};
 use model::{ErrorCode, PartitionIndex, ProducerEpoch, ProducerId, TopicName, TopicPartition};
 use wire::txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 
@@ -14,10 +16,12 @@ use super::producers;
 use crate::changes::Changes;
 use crate::error::{self, ToolError};
 use crate::mirror::copies;
-use crate::report::Report;
+use crate::report::{Report, first_few};
 
 /// InitProducerId needs a valid `transaction.timeout.ms`, although no transaction follows.
 const TRANSACTION_TIMEOUT_MS: i32 = 30_000;
+/// How long `terminate` waits for the markers of an abort, before it reports that the abort is under way.
+const MARKER_WAIT: Duration = Duration::from_secs(5);
 
 /// The options of `ottla txn abort`.
 #[derive(Debug, clap::Args)]
@@ -39,7 +43,7 @@ pub struct AbortArgs {
 pub struct TerminateArgs {
     /// The transactional id.
     transactional_id: String,
-    /// Only checks whether the transactional id exists.
+    /// Only checks whether the transactional id exists, and whether this login may use it.
     #[arg(long)]
     dry_run: bool,
 }
@@ -98,18 +102,60 @@ pub async fn abort(cluster: &mut Cluster, args: &AbortArgs) -> Result<Report, To
 /// Sends InitProducerId, which makes the coordinator abort the open transaction and bump the producer epoch.
 pub async fn terminate(cluster: &mut Cluster, args: &TerminateArgs) -> Result<Report, ToolError> {
     let id = &args.transactional_id;
-    list::describe_id(cluster, id).await?;
+    let state = list::describe_id(cluster, id).await?.listed.state;
     let mut changes = Changes::new(args.dry_run);
-    if !args.dry_run {
-        let request = InitProducerIdRequest::default()
-            .with_transactional_id(Some(TransactionalId(string(id))))
-            .with_transaction_timeout_ms(TRANSACTION_TIMEOUT_MS)
-            .with_producer_id((-1).into())
-            .with_producer_epoch(-1);
-        let kind = CoordinatorType::Transaction;
-        let response = cluster.call_coordinator(kind, id, &request, |response| response.error_code).await?;
-        error::check(response.error_code, None)?;
+    if state != "Ongoing" {
+        changes.warn(Some(format!("{id} has no open transaction (it is {state}), so this only fences its producer")));
     }
+    if args.dry_run {
+        changes.add(id, check_right(cluster, id).await);
+        return Ok(changes.report("terminated"));
+    }
+    let request = init_request(id).with_transaction_timeout_ms(TRANSACTION_TIMEOUT_MS);
+    // The coordinator answers CONCURRENT_TRANSACTIONS until each partition has its marker. While a partition is
+    // offline, that can last longer than any timeout, although the abort is final.
+    let concurrent = ErrorCode::ConcurrentTransactions.code();
+    let retried_until = monotonic().plus(MARKER_WAIT);
+    let retried_code = |response: &InitProducerIdResponse| {
+        if response.error_code == concurrent && monotonic() >= retried_until { 0 } else { response.error_code }
+    };
+    let kind = CoordinatorType::Transaction;
+    let mut response = cluster.call_coordinator(kind, id, &request, retried_code).await?;
+    if response.error_code == concurrent {
+        let transaction = list::describe_id(cluster, id).await?;
+        if transaction.listed.state == "PrepareAbort" {
+            let partitions = first_few(&transaction.partitions);
+            changes.add(id, Ok(()));
+            changes.warn(Some(format!(
+                "the transaction can no longer commit, but it holds consumers back until these partitions have a \
+                 leader that takes its marker: {partitions}"
+            )));
+            return Ok(changes.report("being aborted").unfinished());
+        }
+        response = cluster.call_coordinator(kind, id, &request, |response| response.error_code).await?;
+    }
+    error::check(response.error_code, None)?;
     changes.add(id, Ok(()));
     Ok(changes.report("terminated"))
+}
+
+fn init_request(id: &str) -> InitProducerIdRequest {
+    InitProducerIdRequest::default()
+        .with_transactional_id(Some(TransactionalId(string(id))))
+        .with_producer_id((-1).into())
+        .with_producer_epoch(-1)
+}
+
+/// Checks that the client may write with a transactional id. No response lists the rights on one. So this sends a
+/// request that the coordinator must refuse, and sees whether authorization, which comes first, refuses it instead. The
+/// request is invalid twice: its timeout is 0, and it expects a producer id that nobody has.
+async fn check_right(cluster: &mut Cluster, id: &str) -> Result<(), ToolError> {
+    let request =
+        init_request(id).with_transaction_timeout_ms(0).with_producer_id(i64::MAX.into()).with_producer_epoch(0);
+    let response = cluster.call_coordinator(CoordinatorType::Transaction, id, &request, |_| 0).await?;
+    let denied = ErrorCode::TransactionalIdAuthorizationFailed;
+    if response.error_code == denied.code() {
+        return Err(ToolError::kafka(denied, format!("no ACL allows WRITE on transactional id {id}")));
+    }
+    Ok(())
 }

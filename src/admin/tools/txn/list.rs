@@ -69,13 +69,13 @@ pub struct DescribedTransactions {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DescribedTransaction {
     #[serde(flatten)]
-    listed: ListedTransaction,
+    pub(super) listed: ListedTransaction,
     producer_epoch: i16,
     timeout_ms: i32,
     /// When the transaction began, in milliseconds since the Unix epoch.
     start_ms: Option<i64>,
     /// The partitions that still need a marker, as `TOPIC-PARTITION`.
-    partitions: BTreeSet<String>,
+    pub(super) partitions: BTreeSet<String>,
 }
 
 pub async fn list(cluster: &mut Cluster, args: &ListArgs) -> Result<Report, ToolError> {

@@ -95,7 +95,9 @@ async fn a_change_that_removes_unread_records_is_made_only_if_it_is_forced() {
     shell.ok("ottla group delete slow done");
     shell.fails("ottla config set --topic t retention.ms=1d", "60 records, which no group has read");
     for line in ["config unset --topic t retention.ms", "topic alter t --config retention.ms=1d", "apply short.yaml"] {
-        assert!(shell.ok(&format!("ottla {line} --force")).contains("removes 60 records"), "{line}");
+        // The old records share their segment with the new ones.
+        let said = shell.ok(&format!("ottla {line} --force"));
+        assert!(said.contains("expires 60 records") && said.contains("they may all stay readable"), "{line}: {said}");
     }
     shell.ok("ottla config set --topic t retention.ms=7 --force");
     shell.running.stop().await.unwrap();
