@@ -58,6 +58,7 @@ pub fn run(config: NodeConfig, apply: Option<Apply>, on_ready: impl FnOnce()) ->
     let node_id = config.node_id.0;
     let voters = config.voters.iter().map(|voter| format!("{}@{}", voter.id, voter.address));
     let controllers = voters.chain(config.bootstrap_servers.iter().map(ToString::to_string)).collect();
+    let settings = config.settings().clone();
     let max_workers = usize::try_from(config.server.max_worker_threads).ok().and_then(std::num::NonZeroUsize::new);
     let runtime =
         host::task::NodeRuntime::new(config.log_dirs.len(), max_workers).context("the runtime cannot be started")?;
@@ -70,6 +71,7 @@ pub fn run(config: NodeConfig, apply: Option<Apply>, on_ready: impl FnOnce()) ->
                     let history = node.history();
                     let console = Console::new(listener, node_id, node.cluster_id(), schema_registry)
                         .with_name(name).with_activity(node.record_activity())
+                        .with_settings(settings)
                         .with_clients(node.clients())
                         .with_mirrors(node.has_mirrors())
                         .with_controller(node.has_controller())

@@ -14,21 +14,29 @@ pub struct Command {
     options: Vec<String>,
     /// The positional arguments.
     arguments: Vec<String>,
-    /// True if the command runs with `--no-wait`, because the change takes too long to wait for in an HTTP request.
-    in_background: bool,
+    /// True if the command runs with `--wait`, which a dry run does not take.
+    waits: bool,
     /// The word that holds a secret, and what is shown in its place.
     secret: Option<(String, String)>,
 }
 
 impl Command {
     pub fn new<const N: usize>(name: [&'static str; N]) -> Self {
-        Self { name: name.to_vec(), options: Vec::new(), arguments: Vec::new(), in_background: false, secret: None }
+        Self { name: name.to_vec(), options: Vec::new(), arguments: Vec::new(), waits: false, secret: None }
     }
 
     /// Adds `--name=value` as a single word, so that user input cannot inject another option.
     pub fn option(mut self, name: &str, value: &str) -> Self {
         self.options.push(format!("--{name}={value}"));
         self
+    }
+
+    /// Adds an option if there is a value for it.
+    pub fn optional(self, name: &str, value: Option<impl ToString>) -> Self {
+        match value {
+            Some(value) => self.option(name, &value.to_string()),
+            None => self,
+        }
     }
 
     pub fn flag(mut self, name: &str) -> Self {
@@ -47,9 +55,9 @@ impl Command {
         self
     }
 
-    /// Makes the command return without waiting for the change to complete.
-    pub fn in_background(mut self) -> Self {
-        self.in_background = true;
+    /// Makes the command wait for the moves in progress.
+    pub fn waiting(mut self) -> Self {
+        self.waits = true;
         self
     }
 
@@ -57,8 +65,8 @@ impl Command {
         let mut words: Vec<String> = self.name.iter().map(|word| (*word).to_owned()).collect();
         if is_dry_run {
             words.push("--dry-run".to_owned());
-        } else if self.in_background {
-            words.push("--no-wait".to_owned());
+        } else if self.waits {
+            words.push("--wait".to_owned());
         }
         words.extend(self.options.iter().cloned());
         if !self.arguments.is_empty() {

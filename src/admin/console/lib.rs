@@ -92,7 +92,10 @@ pub struct Console {
     controllers: Vec<String>,
     activity: Arc<Mutex<Activity>>,
     sessions: Sessions,
-    balancing: actions::Balancing,
+    tokens: actions::Tokens,
+    runs: actions::Runs,
+    /// The settings of this node that pages need, and that DescribeConfigs does not report.
+    settings: Option<config::Settings>,
     paces: replication::Paces,
     /// The total time that one page may spend waiting for nodes that do not respond. Each wait may use a third of the
     /// time that is left, so that one frozen node leaves time to ask the others.
@@ -121,7 +124,9 @@ impl Console {
             controllers: Vec::new(),
             activity: Arc::default(),
             sessions: Sessions::new(),
-            balancing: actions::Balancing::default(),
+            tokens: actions::Tokens::default(),
+            runs: actions::Runs::default(),
+            settings: None,
             paces: replication::Paces::default(),
             timeout: TIMEOUT,
             pages: Semaphore::new(MAX_PAGES),
@@ -133,6 +138,13 @@ impl Console {
     #[must_use]
     pub fn with_name(self, name: Option<String>) -> Self {
         Self { name, ..self }
+    }
+
+    /// Gives the console the settings of its node. It keeps those of the authorizer, and Ottla's own.
+    #[must_use]
+    pub fn with_settings(self, mut settings: config::Settings) -> Self {
+        settings.retain(|key, _| access::AUTHORIZER_KEYS.contains(&key.as_str()) || configs::is_plain_own_key(key));
+        Self { settings: Some(settings), ..self }
     }
 
     /// Sets the source of the metrics that clients push to this broker.

@@ -39,6 +39,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let mut latest = changes::visible(visit.console.changes.as_ref(), &topics);
     latest.truncate(LATEST);
     let summary = summary(&all);
+    let controls = crate::actions::move_controls(visit, &all).await;
     let incomplete = incomplete(all);
     let section = if incomplete.is_empty() {
         html! {}
@@ -48,6 +49,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let latest = changes::table().all(&latest);
     let content = html! {
         (summary)
+        (controls)
         (section)
         (layout::card_with("Latest changes", html! { a href="/changes" { "All changes" } }, latest))
     };

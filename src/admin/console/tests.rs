@@ -1,6 +1,7 @@
 //! Tests of the console's pages against a running broker.
 
 mod activity;
+mod confirmations;
 mod consequences;
 mod groups;
 mod hidden;
@@ -55,8 +56,8 @@ async fn start(settings: &[(&str, &str)]) -> (TempDir, Running, Console) {
     all.insert("listeners".into(), "PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0".into());
     all.insert("log.dirs".into(), dir.path().display().to_string());
     all.extend(settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
-    let running = Running::start(NodeConfig::from_settings(all).unwrap()).await.unwrap();
-    let console = Console::new(running.user_listener().unwrap(), 1, running.cluster_id(), None);
+    let running = Running::start(NodeConfig::from_settings(all.clone()).unwrap()).await.unwrap();
+    let console = Console::new(running.user_listener().unwrap(), 1, running.cluster_id(), None).with_settings(all);
     // A slow machine must not be taken for a broker in trouble.
     (dir, running, Console { timeout: Duration::from_secs(90), ..console })
 }
@@ -83,9 +84,27 @@ fn request(path: &str, parameters: &[(&str, &str)], password: Option<&str>) -> R
     }
 }
 
-async fn get(console: &Console, request: Request) -> (StatusCode, String) {
+/// Sends one request.
+async fn open(console: &Console, request: Request) -> (StatusCode, String) {
     let page = console.page(request).await.unwrap();
     (page.status, String::from_utf8(page.body.to_vec()).unwrap())
+}
+
+/// Returns the token with which a page confirms its change.
+fn token(page: &str) -> Option<&str> {
+    page.split_once(r#"name="token" value=""#)?.1.split('"').next()
+}
+
+/// Opens a page. For the form of a change, gets its preview, and then confirms it if the preview allows that.
+async fn get(console: &Console, mut request: Request) -> (StatusCode, String) {
+    if request.is_form && actions::is_at(&request.path) && request.parameter("preview").is_none() {
+        let mut preview = request.clone();
+        preview.parameters.push(("preview".to_owned(), "on".to_owned()));
+        let (status, page) = open(console, preview).await;
+        let Some(token) = token(&page) else { return (status, page) };
+        request.parameters.push(("token".to_owned(), token.to_owned()));
+    }
+    open(console, request).await
 }
 
 /// Sends a form with these fields.
@@ -203,7 +222,7 @@ async fn offsets_are_reset_only_after_confirmation() {
     let (_, page) = get(&console, group).await;
     assert!(page.contains(">2</td><td class=\"number wide\">3</td><td class=\"number\">1</td>"), "{page}");
     let (_, page) = get(&console, request("/seek", &[("group", "a"), ("to", "offset"), ("value", "x")], None)).await;
-    assert!(page.contains("invalid value 'x'") && !page.contains("method=\"post\""), "{page}");
+    assert!(page.contains("must be a whole number") && token(&page).is_none(), "{page}");
     running.stop().await.unwrap();
 }
 

@@ -53,9 +53,10 @@ fn table(transactions: &[BlockingTransaction]) -> Markup {
         let producer = &it.producer;
         let (partition, offset) =
             (producer.partition.to_string(), producer.start_offset.unwrap_or_default().to_string());
+        let start = [("topic", producer.topic.as_str()), ("partition", &partition), ("offset", &offset)];
         let address = match &it.transactional_id {
-            Some(id) => link("/terminate", &[("id", id)]),
-            None => link("/abort", &[("topic", &producer.topic), ("partition", &partition), ("offset", &offset)]),
+            Some(id) => link("/terminate", &[&[("id", id.as_str())], &start[..]].concat()),
+            None => link("/abort", &start),
         };
         html! { @if it.transactional_id.is_some() || it.is_hanging() { a href=(address) { "Abort…" } } }
     };

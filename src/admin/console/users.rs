@@ -18,10 +18,11 @@ pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
         let name = text(user, "name");
         html! {
             span.links {
-                a href=(link("/access", &[("name", &format!("User:{name}"))])) { "ACLs" }
+                a href=(link("/access", &[("of", &format!("User:{name}"))])) { "ACLs" }
                 @if may_alter {
                     a href=(link("/set-user", &[("user", name)])) { "Password…" }
-                    a href=(link("/delete-user", &[("user", name)])) aria-label={ "Delete " (name) } { "Delete…" }
+                    @let credential = [("user", name), ("mechanism", text(user, "mechanism"))];
+                    a href=(link("/delete-user", &credential)) aria-label={ "Delete " (name) } { "Delete…" }
                 }
             }
         }

@@ -72,7 +72,8 @@ impl<'a> Visit<'a> {
         queries::run(self.connect().await?, &words).await
     }
 
-    /// Opens a connection for making a change. Its timeout is long enough to outlast an election.
+    /// Opens a connection for making a change. Its timeout is long enough to outlast an election. Pages get it from
+    /// their permit (`actions/confirmation.rs`).
     pub async fn connect_patiently(&self) -> Result<Cluster, ToolError> {
         connect(self.console, &self.login, CHANGE_TIMEOUT).await
     }

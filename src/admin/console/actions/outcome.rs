@@ -2,9 +2,10 @@
 
 use maud::{Markup, html};
 use serde_json::Value;
-use tools::queries::Report;
+use tools::queries::{Report, ToolError};
 use web::StatusCode;
 
+use super::for_forms;
 use crate::layout::table::Table;
 use crate::layout::{self, Tone, format};
 
@@ -19,6 +20,25 @@ fn error_codes(report: &Report) -> Vec<&str> {
 /// Returns true if the command's one change was refused because it removes unread records.
 pub fn needs_force(report: &Report) -> bool {
     error_codes(report) == ["NEEDS_FORCE"]
+}
+
+/// Returns true if the command has found nothing to change.
+pub fn is_needless(report: &Report) -> bool {
+    let is_empty = |field: &str| report.json()[field].as_array().is_some_and(Vec::is_empty);
+    !report.has_failures() && (is_empty("changes") || (is_empty("moves") && elections(report) == 0))
+}
+
+fn elections(report: &Report) -> usize {
+    report.json()["elections"].as_u64().unwrap_or_default() as usize
+}
+
+/// Renders an error that has ended a command.
+pub fn error(error: &ToolError) -> Markup {
+    layout::notice(Tone::Bad, layout::advice(for_forms(error)))
+}
+
+pub fn headline(tone: Tone, text: &str) -> Markup {
+    layout::notice(tone, html! { h2 { (text) } })
 }
 
 /// Returns the status of a report with failures.
@@ -47,7 +67,7 @@ pub fn changes(changes: &[(String, Markup, Markup)]) -> Markup {
 pub fn warnings(report: &Report) -> Markup {
     let warnings = report.warnings();
     html! {
-        @for warning in warnings.iter().take(MAX_ROWS) { (layout::notice(Tone::Warn, layout::advice(warning))) }
+        @for warning in warnings.iter().take(MAX_ROWS) { (layout::notice(Tone::Warn, layout::advice(for_forms(warning)))) }
         @if warnings.len() > MAX_ROWS {
             (layout::empty(format!("And {} more.", format::count(warnings.len() - MAX_ROWS))))
         }
@@ -61,8 +81,18 @@ pub fn details(report: &Report) -> Markup {
         |value: &Value| value.as_array().into_iter().flatten().map(Value::to_string).collect::<Vec<_>>().join(", ");
     match (report.json()["offsets"].as_array(), report.json()["moves"].as_array()) {
         (Some(offsets), _) => partitions(offsets, [("Old offset", "old_offset"), ("New offset", "new_offset")], offset),
+        (_, Some(moves)) if moves.is_empty() && elections(report) > 0 => only_elections(report),
         (_, Some(moves)) => partitions(moves, [("Old replicas", "from"), ("New replicas", "to")], nodes),
-        _ => html! { pre.output { (report.text()) } },
+        _ => html! { pre.output { (for_forms(report.text())) } },
+    }
+}
+
+fn only_elections(report: &Report) -> Markup {
+    let failures = report.json()["failed_elections"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    let count = format::counted(elections(report), "partition");
+    html! {
+        (layout::empty(format!("No replica moves. Only the leader changes, in {count}.")))
+        @for failure in failures.take(MAX_ROWS) { (layout::notice(Tone::Bad, layout::advice(failure))) }
     }
 }
 
@@ -82,7 +112,7 @@ fn partitions(entries: &[Value], columns: [(&'static str, &str); 2], text: fn(&V
         .right(new_title, |row| {
             html! {
                 @match row["error"]["message"].as_str() {
-                    Some(error) => span.alarm { (layout::advice(error)) }, None => strong { (text(&row[new])) }
+                    Some(error) => span.alarm { (layout::advice(for_forms(error))) }, None => strong { (text(&row[new])) }
                 }
             }
         });

@@ -1,36 +1,41 @@
 //! The page that writes one record. It has no preview, because the form already shows everything that will be written.
 
-use maud::html;
+use maud::{Markup, html};
 use model::batch::Header;
-use tools::queries::{self, NewRecord, Side, ToolError};
-use web::StatusCode;
+use tools::queries::{self, Cluster, NewRecord, Previewed, Side, ToolError};
+use web::{Request, StatusCode};
 
+use super::confirmation::{self, Decision, Identity, Permit, Receipt, Submission};
+use super::input::Field;
+use super::outcome;
 use crate::failure::{self, Failure};
 use crate::layout::{self, Tone, View, forms, link};
 use crate::records::one::Place;
 use crate::schemas::encoding;
 use crate::visit::Visit;
 
-pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
+const TITLE: &str = "Produce a record";
+const PARTITION: Field = Field::new("partition", "Partition", "by key");
+
+pub async fn page(visit: &mut Visit<'_>, submission: Submission) -> Result<View, Failure> {
     let (request, topic) = (visit.request, visit.required("topic")?);
-    let written = if super::is_confirmed(request) { Some(write(visit, topic).await) } else { None };
-    let status = written.as_ref().and_then(|it| it.as_ref().err()).map_or(StatusCode::OK, failure::status);
+    let identity = Identity::of_topic(&queries::topic_outline(&mut visit.cluster, topic).await?);
+    let (status, result) = match submission.decide(visit, topic, &identity).await? {
+        Decision::Show => (StatusCode::OK, html! {}),
+        Decision::Refuse(reason) => (StatusCode::CONFLICT, confirmation::refusal(&reason)),
+        Decision::Repeat(receipt) => (receipt.status, receipt.again()),
+        Decision::Act(permit) => shown(encode_and_write(visit, topic, permit).await),
+    };
+    let token = confirmation::issue(visit, topic, &identity, Previewed::default()).await?;
     let schema_fields = encoding::fields(visit, topic).await;
     let content = html! {
         div.narrow {
-            @match written {
-                None => {}
-                Some(Err(error)) => (layout::notice(Tone::Bad, layout::advice(error))),
-                Some(Ok((partition, offset))) => {
-                    @let place = Place { topic, partition, offset };
-                    (layout::notice(Tone::Good, html! { "Written to " (place) "." }))
-                }
-            }
+            (result)
             form.card.fields method="post" action="/produce" {
-                (forms::hidden(&[("topic", topic)]))
+                (forms::hidden(&[("topic", topic), (confirmation::FIELD, &token)]))
                 div.pair {
                     (forms::field(request, "key", "Key", "none"))
-                    (forms::field(request, "partition", "Partition", "by key"))
+                    (PARTITION.render(request))
                 }
                 (forms::lines(request, "value", "Value", "", 8))
                 (schema_fields)
@@ -40,31 +45,64 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
             }
         }
     };
-    let view = View::new("Produce a record", "Topics", content).under(topic, link("/records", &[("topic", topic)]));
+    let view = View::new(TITLE, "Topics", content).under(topic, link("/records", &[("topic", topic)]));
     Ok(View { status, ..view })
 }
 
-async fn write(visit: &mut Visit<'_>, topic: &str) -> Result<(i32, i64), ToolError> {
+/// Returns the receipt for a record that was written to `topic` at a partition and offset, or could not be written.
+pub fn receipt(title: &str, topic: &str, written: Result<(i32, i64), ToolError>) -> Receipt {
+    let (status, content) = match written {
+        Ok((partition, offset)) => {
+            let place = Place { topic, partition, offset };
+            (StatusCode::OK, layout::notice(Tone::Good, html! { "Written to " (place) "." }))
+        }
+        Err(error) => (failure::status(&error), outcome::error(&error)),
+    };
+    Receipt { status, title: title.to_owned(), section: "Topics", content }
+}
+
+/// Returns the status and the notice for an attempt to write a record.
+pub fn shown(result: Result<Receipt, ToolError>) -> (StatusCode, Markup) {
+    match result {
+        Ok(receipt) => (receipt.status, receipt.content),
+        Err(error) => (failure::status(&error), outcome::error(&error)),
+    }
+}
+
+async fn encode_and_write(visit: &mut Visit<'_>, topic: &str, permit: Permit) -> Result<Receipt, ToolError> {
     let request = visit.request;
-    let invalid = |text: &str, what: &str| ToolError::Usage(format!("{text:?} is not {what}"));
-    let partition =
-        request.parameter("partition").map(|text| text.trim().parse().map_err(|_| invalid(text, "a partition number")));
-    let lines = request.parameter("headers").unwrap_or_default().lines().filter(|line| !line.is_empty());
-    let headers = lines.map(|line| {
-        let (name, value) = line.split_once('=').ok_or_else(|| invalid(line, "a header such as name=value"))?;
-        Ok(Header { key: name.as_bytes(), value: Some(value.as_bytes()) })
-    });
     // Browsers send each line break of a text area as CR LF.
     let value = request.parameter("value").unwrap_or_default().replace("\r\n", "\n");
     let value = request.parameter("tombstone").is_none().then_some(value.as_str());
     let key = encoding::bytes(visit, topic, Side::Key, request.parameter("key")).await?;
     let value = encoding::bytes(visit, topic, Side::Value, value).await?;
+    let request = request.clone();
+    let topic = topic.to_owned();
+    let change =
+        move |cluster, _| async move { receipt(TITLE, &topic, write(cluster, &request, &topic, key, value).await) };
+    permit.carry_out(visit, change).await
+}
+
+async fn write(
+    mut cluster: Cluster,
+    request: &Request,
+    topic: &str,
+    key: Option<Vec<u8>>,
+    value: Option<Vec<u8>>,
+) -> Result<(i32, i64), ToolError> {
+    let invalid = |text: &str, what: &str| ToolError::Usage(format!("{text:?} is not {what}"));
+    let partition = PARTITION.number(request).map_err(ToolError::Usage)?;
+    let lines = request.parameter("headers").unwrap_or_default().lines().filter(|line| !line.is_empty());
+    let headers = lines.map(|line| {
+        let (name, value) = line.split_once('=').ok_or_else(|| invalid(line, "a header such as name=value"))?;
+        Ok(Header { key: name.as_bytes(), value: Some(value.as_bytes()) })
+    });
     let record = NewRecord {
-        partition: partition.transpose()?,
+        partition,
         key: key.as_deref(),
         value: value.as_deref(),
         headers: headers.collect::<Result<_, ToolError>>()?,
         timestamp: None,
     };
-    Ok(queries::produce(&mut visit.connect_patiently().await?, topic, &record).await?)
+    Ok(queries::produce(&mut cluster, topic, &record).await?)
 }

@@ -5,14 +5,18 @@ use decoding::Schemas;
 use maud::{Markup, html};
 use model::ErrorCode;
 use model::acl::AclOperation;
-use tools::queries::{self, FoundHeader, FoundRecord, NewRecord, Outcome, ToolError};
+use tools::queries::{self, FoundHeader, FoundRecord, NewRecord, Outcome, Previewed, ToolError};
 use web::StatusCode;
 
+use super::confirmation::{self, Decision, Identity, Permit, Receipt, Submission};
+use super::{outcome, produce};
 use crate::failure::{self, Failure};
 use crate::layout::{self, Tone, View, forms};
 use crate::records::one::{self, Place};
 use crate::records::{conditions, dead_letter};
 use crate::visit::Visit;
+
+const TITLE: &str = "Send a record again";
 
 /// The record to send.
 struct Source {
@@ -27,19 +31,34 @@ struct Source {
     explanation: Markup,
 }
 
-pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
+pub async fn page(visit: &mut Visit<'_>, submission: Submission) -> Result<View, Failure> {
+    if let Some(receipt) = submission.earlier_receipt() {
+        return Ok(receipt.repeated());
+    }
     let (request, place) = (visit.request, Place::of(visit)?);
     let decoders = conditions::decoders(request)?;
     let source = source(visit, place).await?;
     let (record, to) = (&source.record, request.parameter("to").map_or(source.home.as_str(), str::trim));
-    let written = match check(visit, record, to).await {
-        Ok(partitions) if super::is_confirmed(request) => write(visit, &source, to, partitions).await.map(Some),
-        checked => checked.map(|_| None),
+    let content = (&record.key, &record.value, record.timestamp_ms);
+    let identity = Identity::new(content, "there is now another record at this offset");
+    let (status, result, is_written) = match check(visit, record, to).await {
+        Ok(partitions) => match submission.decide(visit, (), &identity).await? {
+            Decision::Show => (StatusCode::OK, html! {}, false),
+            Decision::Refuse(reason) => (StatusCode::CONFLICT, confirmation::refusal(&reason), false),
+            Decision::Repeat(receipt) => return Ok(receipt.repeated()),
+            Decision::Act(permit) => {
+                let (status, result) = produce::shown(write(visit, &source, to, partitions, permit).await);
+                (status, result, status == StatusCode::OK)
+            }
+        },
+        Err(error) => (failure::status(&error), outcome::error(&error), false),
     };
+    let token = confirmation::issue(visit, (), &identity, Previewed::default()).await?;
     let back = place.link("/record", decoders);
     let form = html! {
         form.card.fields method="post" action="/resend" {
-            (forms::hidden(&layout::parameters(request, &["to", "preview"])))
+            (forms::hidden(&layout::parameters(request, &["to", "preview", confirmation::FIELD])))
+            (forms::hidden(&[(confirmation::FIELD, &token)]))
             p { (source.explanation) " It gets a new timestamp, and every group that reads the topic receives it." }
             @if record.value.is_none() {
                 (layout::notice(Tone::Warn, html! { "This tombstone deletes its key from a compacted topic." }))
@@ -53,17 +72,13 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     };
     let content = html! {
         div.narrow {
-            @match &written {
-                Ok(None) => (form),
-                Ok(Some(copy)) => (layout::notice(Tone::Good, html! { "Written to " (copy) "." })),
-                Err(error) => { (layout::notice(Tone::Bad, layout::advice(error))) (form) }
-            }
+            (result)
+            @if !is_written { (form) }
             (one::cards(&source.topic, record, decoders, &source.schemas))
         }
     };
-    let status = written.as_ref().err().map_or(StatusCode::OK, failure::status);
     let parent = format!("{}, partition {}, offset {}", place.topic, place.partition, place.offset);
-    Ok(View { status, ..View::new("Send a record again", "Topics", content).under(&parent, back) })
+    Ok(View { status, ..View::new(TITLE, "Topics", content).under(&parent, back) })
 }
 
 async fn source(visit: &mut Visit<'_>, place: Place<'_>) -> Result<Source, Failure> {
@@ -132,20 +147,27 @@ async fn check(visit: &mut Visit<'_>, record: &FoundRecord, topic: &str) -> Resu
     Ok(outline.topic.partitions.len() as i32)
 }
 
-async fn write<'a>(
+async fn write(
     visit: &Visit<'_>,
     source: &Source,
-    topic: &'a str,
+    topic: &str,
     partitions: i32,
-) -> Result<Place<'a>, ToolError> {
-    let record = NewRecord {
-        // Use the original partition, because clients differ in how they map keys to partitions.
-        partition: source.home_partition.filter(|index| topic == source.home && (0..partitions).contains(index)),
-        key: source.record.key.as_deref(),
-        value: source.record.value.as_deref(),
-        headers: source.record.headers.iter().map(FoundHeader::borrowed).collect(),
-        timestamp: None,
+    permit: Permit,
+) -> Result<Receipt, ToolError> {
+    // Use the original partition, because clients differ in how they map keys to partitions.
+    let partition = source.home_partition.filter(|index| topic == source.home && (0..partitions).contains(index));
+    let found = source.record.clone();
+    let topic = topic.to_owned();
+    let change = move |mut cluster, _| async move {
+        let record = NewRecord {
+            partition,
+            key: found.key.as_deref(),
+            value: found.value.as_deref(),
+            headers: found.headers.iter().map(FoundHeader::borrowed).collect(),
+            timestamp: None,
+        };
+        let written = queries::produce(&mut cluster, &topic, &record).await;
+        produce::receipt(TITLE, &topic, written.map_err(ToolError::from))
     };
-    let (partition, offset) = queries::produce(&mut visit.connect_patiently().await?, topic, &record).await?;
-    Ok(Place { topic, partition, offset })
+    permit.carry_out(visit, change).await
 }

@@ -1,28 +1,24 @@
 //! Creates, extends, empties and deletes topics.
 
 use maud::html;
-use tools::queries::{self, Extent};
+use tools::queries::{self, Extent, TopicOutline};
+use web::Request;
 
+use super::confirmation::Identity;
+use super::input::Field;
 use super::{Action, Command};
 use crate::failure::Failure;
 use crate::layout::{format, forms, link};
 use crate::topic;
 use crate::visit::Visit;
 
-pub fn create(visit: &Visit<'_>) -> Result<Action, Failure> {
+const NAME: Field = Field::new("topic", "Name", "");
+const PARTITIONS: Field = Field::new("partitions", "Partitions", "the cluster's default");
+const REPLICAS: Field = Field::new("replicas", "Replicas of each partition", "the cluster's default");
+const NEW_COUNT: Field = Field::new("partitions", "New number of partitions", "");
+
+pub fn create(visit: &Visit<'_>) -> Action {
     let request = visit.request;
-    let name = request.parameter("topic").map(str::trim);
-    let mut command = Command::new(["topic", "create"]);
-    for (field, option) in [("partitions", "partitions"), ("replicas", "replication-factor")] {
-        command =
-            request.parameter(field).into_iter().fold(command, |command, value| command.option(option, value.trim()));
-    }
-    let chosen = ["cleanup.policy", "retention.ms"].into_iter();
-    let mut configs: Vec<String> =
-        chosen.filter_map(|key| Some(format!("{key}={}", request.parameter(key)?))).collect();
-    let lines = request.parameter("configs").unwrap_or_default().lines().map(str::trim);
-    configs.extend(lines.filter(|line| !line.is_empty()).map(str::to_owned));
-    let command = configs.iter().fold(command, |command, config| command.option("config", config));
     let policies = [
         ("", "the cluster's default"),
         ("delete", "delete old records"),
@@ -38,68 +34,81 @@ pub fn create(visit: &Visit<'_>) -> Result<Action, Failure> {
         ("-1", "unlimited"),
     ];
     let fields = html! {
-        (forms::field(request, "topic", "Name", ""))
-        div.pair {
-            (forms::field(request, "partitions", "Partitions", "the cluster's default"))
-            (forms::field(request, "replicas", "Replicas of each partition", "the cluster's default"))
-        }
+        (NAME.render(request))
+        div.pair { (PARTITIONS.render(request)) (REPLICAS.render(request)) }
         div.pair {
             (forms::choice(request, "cleanup.policy", "Cleanup", &policies))
             (forms::choice(request, "retention.ms", "Retention", &retentions))
         }
         (forms::lines(request, "configs", "Other configurations, one per line", "min.insync.replicas=2", 2))
     };
-    Ok(Action {
+    Action {
         fields: Some(fields),
-        command: name.map(|name| command.argument(name)),
-        next: name.map(|name| (name.to_owned(), link("/topic", &[("name", name)]))),
+        command: NAME.is_sent(request).then(|| create_command(request)),
+        next: NAME.text(request).map(|name| (name.to_owned(), link("/topic", &[("name", name)]))),
         ..Action::new("Create the topic", "Topics", ("Topics", "/topics"))
-    })
+    }
+}
+
+fn create_command(request: &Request) -> Result<Command, String> {
+    let mut command = Command::new(["topic", "create"])
+        .argument(NAME.text(request).ok_or_else(|| NAME.missing())?)
+        .optional("partitions", PARTITIONS.number::<i32>(request)?)
+        .optional("replication-factor", REPLICAS.number::<i16>(request)?);
+    for key in ["cleanup.policy", "retention.ms"] {
+        command = command.optional("config", request.parameter(key).map(|value| format!("{key}={value}")));
+    }
+    let lines = request.parameter("configs").unwrap_or_default().lines().map(str::trim);
+    Ok(lines.filter(|line| !line.is_empty()).fold(command, |command, line| command.option("config", line)))
 }
 
 pub async fn add_partitions(visit: &mut Visit<'_>) -> Result<Action, Failure> {
     let (request, name) = (visit.request, visit.required("topic")?);
-    let old = queries::topic_outline(&mut visit.cluster, name).await?.topic.partitions.len();
-    let new = request.parameter("partitions").map(str::trim);
+    let outline = queries::topic_outline(&mut visit.cluster, name).await?;
+    let old = outline.topic.partitions.len();
+    let new = NEW_COUNT.number::<i32>(request).and_then(|count| count.ok_or_else(|| NEW_COUNT.missing()));
     let fields = html! {
         (forms::hidden(&[("topic", name)]))
-        (forms::field(request, "partitions", "New number of partitions", &format!("more than {old}")))
+        (forms::field(request, NEW_COUNT.name, NEW_COUNT.label, &format!("more than {old}")))
     };
+    let shown = format::number(new.clone().unwrap_or_default().into());
+    let command = new.map(|count| Command::new(["topic", "alter"]).optional("partitions", Some(count)).argument(name));
     Ok(Action {
         fields: Some(fields),
-        command: new.map(|count| Command::new(["topic", "alter"]).option("partitions", count).argument(name)),
-        changes: vec![("Partitions".to_owned(), html! { (old) }, html! { (new.unwrap_or_default()) })],
+        command: NEW_COUNT.is_sent(request).then_some(command),
+        changes: vec![("Partitions".to_owned(), html! { (format::count(old)) }, html! { (shown) })],
         warning: Some("Keys will map to other partitions than before, and partitions cannot be removed.".to_owned()),
-        ..of_topic(format!("Add partitions to {name}"), name)
+        ..of_topic(format!("Add partitions to {name}"), &outline)
     })
 }
 
 pub async fn empty(visit: &mut Visit<'_>) -> Result<Action, Failure> {
     let name = visit.required("topic")?;
+    let outline = queries::topic_outline(&mut visit.cluster, name).await?;
+    let warning = "These records are deleted for good. Those that arrive after this preview stay, as does the topic.";
     Ok(Action {
-        command: Some(Command::new(["topic", "trim"]).flag("all").argument(name)),
-        changes: vec![("Records".to_owned(), html! { (records(visit, name).await?) }, html! { "0" })],
-        warning: Some("All records are deleted for good. The topic and its configuration stay.".to_owned()),
-        ..of_topic(format!("Empty the topic {name}"), name)
+        // The command's own output says how many records go. A count of this page could differ from it.
+        command: Some(Ok(Command::new(["topic", "trim"]).flag("all").argument(name))),
+        warning: Some(warning.to_owned()),
+        ..of_topic(format!("Empty the topic {name}"), &outline)
     })
 }
 
 pub async fn delete(visit: &mut Visit<'_>) -> Result<Action, Failure> {
     let name = visit.required("topic")?;
+    let outline = queries::topic_outline(&mut visit.cluster, name).await?;
+    let records = topic::extents(visit, &outline).await.iter().map(Extent::records).sum();
     Ok(Action {
-        command: Some(Command::new(["topic", "delete"]).argument(name)),
-        changes: vec![("Records".to_owned(), html! { (records(visit, name).await?) }, html! { "deleted" })],
+        command: Some(Ok(Command::new(["topic", "delete"]).argument(name))),
+        changes: vec![("Records".to_owned(), html! { (format::known(records, format::number)) }, html! { "deleted" })],
         warning: Some("The topic and all its records are deleted for good.".to_owned()),
         next: Some(("Topics".to_owned(), "/topics".to_owned())),
-        ..of_topic(format!("Delete the topic {name}"), name)
+        ..of_topic(format!("Delete the topic {name}"), &outline)
     })
 }
 
-async fn records(visit: &mut Visit<'_>, name: &str) -> Result<String, Failure> {
-    let outline = queries::topic_outline(&mut visit.cluster, name).await?;
-    Ok(format::known(topic::extents(visit, &outline).await.iter().map(Extent::records).sum(), format::number))
-}
-
-fn of_topic(title: String, name: &str) -> Action {
-    Action::new(title, "Topics", (name, &link("/topic", &[("name", name)])))
+fn of_topic(title: String, outline: &TopicOutline) -> Action {
+    let name = outline.topic.name.as_str();
+    let action = Action::new(title, "Topics", (name, &link("/topic", &[("name", name)])));
+    Action { identity: Identity::of_topic(outline), ..action }
 }

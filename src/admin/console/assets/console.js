@@ -208,3 +208,16 @@ const current = one('nav [aria-current]')
 if (current) one('nav').scrollLeft = current.offsetLeft - innerWidth / 3
 if (one('#tail')) tail(one('#tail'))
 refresh()
+
+// The node reads no form above this size, and could not show it again. So say that here, and keep what was typed.
+const MAX_FORM_BYTES = 256 * 1024
+addEventListener('submit', event => {
+  const form = event.target
+  one('.too-large', form)?.remove()
+  // A line break is sent as CR LF.
+  const body = String(new URLSearchParams(new FormData(form))).replaceAll('%0A', '%0D%0A')
+  if (body.length <= MAX_FORM_BYTES) return
+  event.preventDefault()
+  const textContent = 'Nothing was sent: a form takes at most 256 KiB. Use the command line for more, such as ottla produce.'
+  form.append(Object.assign(document.createElement('div'), { className: 'notice bad too-large', role: 'alert', textContent }))
+})

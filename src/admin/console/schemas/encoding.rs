@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use model::ErrorCode;
 use tools::queries::{Side, ToolError};
 
-use crate::layout::forms;
+use crate::layout::{self, Tone, forms};
 use crate::records::conditions::parsed;
 use crate::visit::Visit;
 
@@ -13,12 +13,22 @@ use crate::visit::Visit;
 pub async fn fields(visit: &mut Visit<'_>, topic: &str) -> Markup {
     let (request, registry, mut rows) = (visit.request, visit.registry(), Vec::new());
     let deadline = host::clock::monotonic().plus(visit.console.timeout / 3);
+    let mut failure = None;
     for side in Side::BOTH.map(Side::name) {
         let (own, name) = (format!("{topic}-{side}"), format!("{side}-subject"));
         let proposed = match host::task::timeout_at(deadline, super::version(visit, &registry, &own, None)).await {
             Ok(Err(error)) if error.is(ErrorCode::UnsupportedVersion) => return html! {},
             Ok(Ok(version)) if !request.is_form => Some(version.subject),
-            _ => None,
+            Ok(Ok(_)) => None,
+            Ok(Err(error)) if error.is(ErrorCode::ResourceNotFound) => None,
+            Ok(Err(error)) => {
+                failure = Some(error.to_string());
+                None
+            }
+            Err(_) => {
+                failure = Some("it does not respond".to_owned());
+                None
+            }
         };
         let subject = request.parameter(&name).or(proposed.as_deref());
         rows.push(html! {
@@ -34,7 +44,15 @@ pub async fn fields(visit: &mut Visit<'_>, topic: &str) -> Markup {
             }
         });
     }
-    html! { @for row in rows { (row) } }
+    html! {
+        @if let Some(reason) = failure {
+            (layout::notice(Tone::Warn, html! {
+                strong { "The schema registry cannot say whether this topic has a schema: " } (reason) ". "
+                "Without a subject, the text is sent as it is, and consumers that expect a schema fail on it."
+            }))
+        }
+        @for row in rows { (row) }
+    }
 }
 
 /// Returns the bytes for the text of a key or value.
@@ -47,7 +65,9 @@ pub async fn bytes(
     let (request, side, registry) = (visit.request, side.name(), visit.registry());
     let Some(text) = text.map(Vec::from) else { return Ok(None) };
     let Some(subject) = request.parameter(&format!("{side}-subject")) else { return Ok(Some(text)) };
-    let version = super::version(visit, &registry, subject, parsed(request, &format!("{side}-version"))?).await?;
+    let field = format!("{side}-version");
+    let number = if request.parameter(&field) == Some("latest") { None } else { parsed(request, &field)? };
+    let version = super::version(visit, &registry, subject, number).await?;
     let message = request.parameter(&format!("{side}-message"));
     let encoder = registry.encoder(topic, &version.subject, Some(version.version), message).await?;
     match host::task::blocking(move || encoder.encode(&text)).await {

@@ -82,7 +82,7 @@ async fn secrets_are_sent_by_post_and_are_not_shown() {
         assert!(page.contains(&format!("method=\"post\" action=\"{path}\"")) && !page.contains("hunter2"), "{page}");
         let page = send(&console, path, &[fields, &[("preview", "on")]].concat()).await;
         assert!(page.contains("What would happen") && page.contains("=SECRET"), "{page}");
-        assert_eq!(page.matches("hunter2").count(), 1, "only the hidden field should have it: {page}");
+        assert_eq!(page.matches("hunter2").count(), 1, "only the password field should have it: {page}");
     }
     assert!(!get(&console, request("/users", &[], None)).await.1.contains("bob"), "a preview should change nothing");
     assert!(!send(&console, "/set-user", &[("user", "bob"), ("password", "hunter2")]).await.contains("hunter2"));

@@ -9,7 +9,7 @@ const RELEASED: &str = "/ /metrics /healthy /ready /style.css /topics /topic /re
     /transactions /clients /replication /changes /controllers /configs /access /seek /abort /terminate /move /drain \
     /configure /allow /revoke /console.js /icon.svg /login /logout /tail /users /quotas /balance /delete-group \
     /set-user /delete-user /set-quota /remove-quota /create-topic /add-partitions /empty-topic /delete-topic /produce \
-    /export /resend";
+    /export /resend /throttle /cancel-moves";
 /// The page for an unknown route. A known route that lacks a parameter names it instead.
 const UNKNOWN: &str = "there is no such page";
 
