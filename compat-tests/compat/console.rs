@@ -1,6 +1,7 @@
 //! Drives the web console in a browser, as an administrator and as a consumer, and opens every page while a node is
 //! frozen. The long form also opens them with 10,000 partitions and 2,000 groups. `clients/node/console.mjs` has the tasks.
 
+mod forms;
 mod pages;
 
 use std::fmt::Write as _;
@@ -36,6 +37,7 @@ pub fn entries() -> Vec<Entry> {
         Entry::isolated("console with a frozen node", frozen).tier(Tier::Slice).needs(&[Need::Node, Need::Chromium]),
     ];
     entries.extend(pages::entries());
+    entries.extend(forms::entries());
     entries
 }
 

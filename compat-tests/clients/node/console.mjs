@@ -7,6 +7,7 @@
 
 import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
+import * as forms from './console-forms.mjs'
 import * as pages from './console-pages.mjs'
 import { modules, TIMEOUT } from './contract.mjs'
 
@@ -341,7 +342,7 @@ async function moveReplicas () {
   await page.getByLabel('Replicas of each partition').fill('3')
   await click('Preview')
   await click(/^Move the replicas/)
-  await expect('Done.')
+  await expect('Started, but not finished.')
   await open('/replication')
   await picture('replication')
   await waitOn('/topic?name=orders', async () => {
@@ -380,6 +381,8 @@ try {
     await openWidePages()
   } else if (part === 'frozen') {
     await openPagesOfATroubledCluster()
+  } else if (part in forms) {
+    await forms[part]({ page, context, open, expect, click, fill, shows, column, waitOn, picture })
   } else {
     await findRecord()
     await sortAndFilter()

@@ -10,7 +10,7 @@ use crate::compat::{Entry, Tier, serializers};
 use crate::kit::jars::Release;
 use crate::kit::{Broker, Cluster, Kind, Layout, metrics, paths, programs, topology};
 
-type Check = fn(&Harness, &str) -> Result<String>;
+pub type Check = fn(&Harness, &str) -> Result<String>;
 
 pub fn entries() -> Vec<Entry> {
     let entry = |name: &str, check: Check, tier, more: &[Need]| {
@@ -25,7 +25,7 @@ pub fn entries() -> Vec<Entry> {
     ]
 }
 
-fn run(harness: &Harness, name: &str, check: Check) -> Result<String> {
+pub fn run(harness: &Harness, name: &str, check: Check) -> Result<String> {
     if harness.options.against == Kind::Kafka {
         return Ok("Apache Kafka has no console".to_owned());
     }
@@ -77,22 +77,22 @@ fn with_serializers(harness: &Harness, name: &str) -> Result<String> {
     browse(harness, &broker, "serializers", vec![("OTTLA_USER", "alice".to_owned())])
 }
 
-fn layout_of_three() -> Layout {
+pub fn layout_of_three() -> Layout {
     layout().with("offsets.topic.num.partitions", "1").with("transaction.state.log.num.partitions", "1")
 }
 
-fn first(cluster: &Cluster) -> Result<&Broker> {
+pub fn first(cluster: &Cluster) -> Result<&Broker> {
     cluster.running().next().context("no node runs")
 }
 
 /// Returns the variable that tells the script the process of each node, as in `3=4711,5=4712`.
-fn process_ids(cluster: &Cluster) -> (&'static str, String) {
+pub fn process_ids(cluster: &Cluster) -> (&'static str, String) {
     let pairs = cluster.running().map(|broker| format!("{}={}", broker.id(), broker.process().pid()));
     ("OTTLA_PIDS", Vec::from_iter(pairs).join(","))
 }
 
 /// Runs a part of the script on the console of `broker`.
-fn browse(harness: &Harness, broker: &Broker, part: &str, mut variables: Vec<(&str, String)>) -> Result<String> {
+pub fn browse(harness: &Harness, broker: &Broker, part: &str, mut variables: Vec<(&str, String)>) -> Result<String> {
     variables.push(("OTTLA_PROGRAM", paths::ottla()?.display().to_string()));
     variables.push(("OTTLA_NODE", broker.id().to_string()));
     variables.push(("OTTLA_BROKER", broker.address()));
