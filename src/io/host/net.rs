@@ -11,10 +11,10 @@ pub use std::net::Shutdown;
 pub use stream::{ReadHalf, Stream, WriteHalf};
 
 use std::io;
-use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::OnceLock;
 
-use dns_lookup::{AddrInfoHints, LookupErrorKind, SockType};
+use dns_lookup::{AddrFamily, AddrInfoHints, LookupErrorKind, SockType};
 
 /// Socket options, named after the keys of Kafka's configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,13 +48,40 @@ pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
 async fn ask_resolver(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     if_simulated!(process => crate::simulation::resolve(&process, host, port).await);
     let name = host.to_owned();
-    crate::task::blocking(move || ask_c_library(&name, port)).await.map_err(io::Error::other)?
+    crate::task::blocking(move || resolve_blocking(&name, port)).await.map_err(io::Error::other)?
+}
+
+/// Works like [`resolve`], for a thread that may block.
+///
+/// # Errors
+/// The kind is `NotFound` only if the name server has answered that the name has no address.
+pub fn resolve_blocking(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+    with_second_query(|family| ask_c_library(host, port, family))
+}
+
+/// Asks for the addresses of both families, and if that fails, for the IPv4 addresses alone.
+///
+/// Some name servers answer a query for IPv4 addresses, and return an error for IPv6. glibc and Java then use the
+/// answer that they have. musl, with which the packages are linked, fails the whole lookup.
+fn with_second_query(ask: impl Fn(Option<AddrFamily>) -> io::Result<Vec<SocketAddr>>) -> io::Result<Vec<SocketAddr>> {
+    let first_error = match ask(None) {
+        Ok(found) => return Ok(found),
+        Err(error) => error,
+    };
+    match ask(Some(AddrFamily::Inet)) {
+        // The name may have only IPv6 addresses. So if the server has failed at the first query, the name is not unknown.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Err(first_error),
+        result => result,
+    }
 }
 
 /// Calls `getaddrinfo`, and blocks until it returns. The error has the kind `NotFound` if the name server has answered
 /// that the name has no address. The standard library's lookup does not tell that answer from a failure of the server.
-fn ask_c_library(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
-    let hints = AddrInfoHints { socktype: SockType::Stream.into(), ..AddrInfoHints::default() };
+fn ask_c_library(host: &str, port: u16, family: Option<AddrFamily>) -> io::Result<Vec<SocketAddr>> {
+    let mut hints = AddrInfoHints { socktype: SockType::Stream.into(), ..AddrInfoHints::default() };
+    if let Some(family) = family {
+        hints.address = family.into();
+    }
     let entries = dns_lookup::getaddrinfo(Some(host), None, Some(hints)).map_err(|error| match error.kind() {
         LookupErrorKind::NoName | LookupErrorKind::NoData => io::Error::new(io::ErrorKind::NotFound, error.to_string()),
         _ => io::Error::from(error),
@@ -95,7 +122,7 @@ pub fn canonical_host_name() -> io::Result<String> {
         return Ok(name.clone());
     }
     let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
-    let addresses = |host: &str| Ok((host, 0).to_socket_addrs()?.collect());
+    let addresses = |host: &str| resolve_blocking(host, 0);
     let name = canonical(&host, addresses, |address| dns_lookup::lookup_addr(&address).ok()).map_err(|error| {
         io::Error::new(error.kind(), format!("cannot resolve the host name of this machine, {host}: {error}"))
     })?;
@@ -117,6 +144,27 @@ fn canonical(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_failed_query_for_ipv6_hides_neither_an_ipv4_address_nor_a_failing_server() {
+        use io::ErrorKind::{NotFound, Other};
+        let ipv4 = Ok(SocketAddr::from(([192, 0, 2, 1], 0)));
+        let ipv6 = Ok(SocketAddr::from(([0x2001, 0xdb8, 0, 0, 0, 0, 0, 1], 0)));
+        for (for_both, for_ipv4, expected) in [
+            (Err(Other), ipv4, ipv4),
+            (Err(NotFound), ipv4, ipv4),
+            (ipv6, Err(NotFound), ipv6),
+            (Err(NotFound), Err(NotFound), Err(NotFound)),
+            (Err(Other), Err(NotFound), Err(Other)),
+            (Err(NotFound), Err(Other), Err(Other)),
+        ] {
+            let found = with_second_query(|family| {
+                let answer = if family == Some(AddrFamily::Inet) { for_ipv4 } else { for_both };
+                Ok(vec![answer?])
+            });
+            assert_eq!(found.map(|all| all[0]).map_err(|error| error.kind()), expected, "{for_both:?}, {for_ipv4:?}");
+        }
+    }
 
     /// Returns the canonical name of the host `vm`, given the lines of a hosts file.
     fn canonical_of_vm(hosts: &[(&str, &[&str])]) -> String {

@@ -2,6 +2,7 @@
 
 mod connector;
 mod proxy;
+mod resolver;
 mod stream;
 
 use std::io::ErrorKind;

@@ -6,20 +6,20 @@ use std::io::{self, Read, Write};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, StreamOwned};
 use ureq::config::Config;
-use ureq::unversioned::resolver::DefaultResolver;
 use ureq::unversioned::transport::{
     Buffers, ConnectProxyConnector, ConnectionDetails, Connector, LazyBuffers, NextTimeout, TcpConnector, Transport,
     TransportAdapter,
 };
 use ureq::{Agent, Error};
 
+use super::resolver::HostResolver;
 use crate::client::client_config;
 use crate::settings::{JavaProperties, LoginOptions};
 
 /// Returns an agent that reads the stores for each connection, so that renewed files take effect at once.
 pub(super) fn agent(config: Config, options: LoginOptions, java: JavaProperties) -> Agent {
     let sockets = ().chain(ConnectProxyConnector::default()).chain(TcpConnector::default());
-    Agent::with_parts(config, sockets.chain(Encrypting { options, java }), DefaultResolver::default())
+    Agent::with_parts(config, sockets.chain(Encrypting { options, java }), HostResolver)
 }
 
 struct Encrypting {
