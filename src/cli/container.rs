@@ -73,7 +73,7 @@ fn add_key_stores(settings: &mut config::Settings) -> anyhow::Result<()> {
         }
         if let Some(file) = settings.remove(&format!("{prefix}.credentials")) {
             let file = Path::new(SECRETS).join(file);
-            let password = std::io::read_to_string(tools::without_mark(&file, &host::fs::read(&file)?)?)?;
+            let password = std::io::read_to_string(tools::without_mark(&file, &host::fs::read_config(&file)?)?)?;
             settings.insert(format!("{prefix}.password"), password.trim_end().to_owned());
         }
     }

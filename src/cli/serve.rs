@@ -138,7 +138,7 @@ pub fn read_settings(file: Option<&Path>, overrides: &[String]) -> Result<Settin
     let mut settings = match file {
         None => preset::single_node(),
         Some(file) => {
-            let bytes = host::fs::read(file)
+            let bytes = host::fs::read_config(file)
                 .with_context(|| format!("{} cannot be read", file.display()))
                 .map_err(Failure::InvalidUsage)?;
             let text = tools::server_properties(file, &bytes).map_err(|error| Failure::InvalidUsage(error.into()))?;

@@ -114,7 +114,7 @@ fn report(finding: Finding) -> FindingReport {
 
 /// Reads the file exactly as a node does.
 pub(crate) fn properties(file: &Path) -> Result<Vec<(String, String)>, ToolError> {
-    let bytes = host::fs::read(file).map_err(|error| ToolError::file(file, error))?;
+    let bytes = host::fs::read_config(file).map_err(|error| ToolError::file(file, error))?;
     config::parse_properties(&crate::input::server_properties(file, &bytes)?)
         .map_err(|error| ToolError::file(file, error))
 }

@@ -10,8 +10,9 @@ use crate::report::note;
 
 /// The byte-order mark that some editors put at the start of a UTF-8 file.
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
-/// The maximum size of a file that is read whole.
-pub const MAX_BYTES: u64 = 1 << 30;
+/// The maximum size of a file that is read whole, and of a line of records. It is the default of a broker's
+/// `socket.request.max.bytes`.
+pub const MAX_BYTES: u64 = 100 << 20;
 
 /// Opens a file for reading from start to end.
 ///
@@ -81,7 +82,7 @@ fn line_of(character: char, text: &str) -> Option<usize> {
 /// # Errors
 /// The file cannot be read, or has an invalid escape.
 pub fn properties(path: &Path) -> Result<Vec<(String, String)>, ToolError> {
-    let text = decode_properties(path, &bytes(path, MAX_BYTES)?)?;
+    let text = decode_properties(path, &bytes(path, host::fs::MAX_CONFIG_BYTES)?)?;
     config::parse_properties(&text).map_err(|error| ToolError::file(path, error))
 }
 
@@ -127,10 +128,15 @@ fn decode_properties(path: &Path, bytes: &[u8]) -> Result<String, ToolError> {
 }
 
 fn bytes(path: &Path, max_bytes: u64) -> Result<Vec<u8>, ToolError> {
+    let too_large = || ToolError::file(path, format!("the file is larger than {} MiB", max_bytes >> 20));
+    // A regular file can be refused without reading it. The size of a pipe is not known in advance.
+    if path != Path::new("-") && host::fs::metadata_len(path).is_ok_and(|len| len > max_bytes) {
+        return Err(too_large());
+    }
     let mut bytes = Vec::new();
     open(path)?.take(max_bytes + 1).read_to_end(&mut bytes).map_err(|error| ToolError::file(path, error))?;
     if bytes.len() as u64 > max_bytes {
-        return Err(ToolError::file(path, format!("the file is larger than {} MiB", max_bytes >> 20)));
+        return Err(too_large());
     }
     Ok(bytes)
 }

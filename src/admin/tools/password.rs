@@ -1,10 +1,13 @@
 //! Reads a new password.
 
-use std::io::{self, BufRead as _, Write as _};
+use std::io::{self, BufRead as _, Read as _, Write as _};
 
 use host::terminal::HiddenInput;
 
 use crate::error::ToolError;
+
+/// The maximum length of a password.
+const MAX_BYTES: u64 = 64 << 10;
 
 /// Reads a new password. On a terminal, prompts twice with echo off; otherwise reads the first line of stdin.
 ///
@@ -66,9 +69,12 @@ fn prompt(text: &str) -> Result<(), ToolError> {
 async fn line() -> Result<String, ToolError> {
     let read = host::task::blocking(|| {
         let mut line = Vec::new();
-        io::stdin().lock().read_until(b'\n', &mut line).map(|_| line)
+        io::stdin().lock().take(MAX_BYTES + 1).read_until(b'\n', &mut line).map(|_| line)
     });
     let line = read.await.map_err(io::Error::other).flatten().map_err(unreadable)?;
+    if line.len() as u64 > MAX_BYTES {
+        return Err(ToolError::Usage(format!("the password is longer than {} KiB", MAX_BYTES >> 10)));
+    }
     // Refuse UTF-16, because the read may have ended in the middle of one of its characters.
     let line = crate::input::without_mark("stdin".as_ref(), &line)?;
     let line = crate::input::decode("stdin".as_ref(), line)?;

@@ -71,7 +71,7 @@ impl SystemProperties {
         // A leading `=` tells Java to read no other JAAS files. The location may be a URL.
         let location = self.expand(location.strip_prefix('=').unwrap_or(location)).context(JAAS_FILE)?;
         let path = location.strip_prefix("file:").map_or(&*location, |path| path.strip_prefix("//").unwrap_or(path));
-        let bytes = host::fs::read(path).with_context(|| format!("KAFKA_OPTS: {path}"))?;
+        let bytes = host::fs::read_config(path).with_context(|| format!("KAFKA_OPTS: {path}"))?;
         let bytes = crate::input::without_mark(path.as_ref(), &bytes).context("KAFKA_OPTS")?;
         // Java replaces what is not UTF-8.
         Ok(Some((path.to_owned(), String::from_utf8_lossy(bytes).into_owned())))

@@ -38,7 +38,7 @@ impl Apply {
         let Some(file) = named_file(FILE) else { return Ok(None) };
         let (client_file, listeners) = (named_file(CLIENT_FILE), &config.listeners);
         if let Some(file) = &client_file {
-            host::fs::read(file).with_context(|| format!("{CLIENT_FILE}: {} cannot be read", file.display()))?;
+            host::fs::read_config(file).with_context(|| format!("{CLIENT_FILE}: {} cannot be read", file.display()))?;
         }
         let listener = listeners.broker().position(|listener| listener.name == listeners.inter_broker);
         let listener =

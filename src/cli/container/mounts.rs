@@ -217,7 +217,8 @@ impl Mounts<'_> {
     }
 
     fn text(&self, file: &Path) -> Result<String> {
-        let bytes = host::fs::read(self.path(file)).with_context(|| format!("{} cannot be read", file.display()))?;
+        let bytes =
+            host::fs::read_config(self.path(file)).with_context(|| format!("{} cannot be read", file.display()))?;
         Ok(tools::server_properties(file, &bytes)?)
     }
 

@@ -1,7 +1,7 @@
 //! Reads and writes the archives of `ottla metadata`, as files or as the standard streams.
 
-use std::fs::OpenOptions;
-use std::io::{self, IsTerminal as _, Read as _, Write as _};
+use std::fs::{File, OpenOptions};
+use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
@@ -76,10 +76,11 @@ fn write_new_file(path: &Path, bytes: &[u8]) -> Result<()> {
 /// Reads an archive. Its checksum is at its end, so a truncated file or stream is refused.
 pub fn read(file: &Path) -> Result<Archive> {
     if file != Path::new(STREAM) {
-        return Archive::parse(&host::fs::read(file)?).with_context(|| file.display().to_string());
+        let name = || file.display().to_string();
+        return Archive::read(&mut File::open(file).with_context(name)?).with_context(name);
     }
-    let mut bytes = Vec::new();
-    io::stdin().read_to_end(&mut bytes).context("the standard input cannot be read")?;
-    ensure!(!bytes.is_empty(), "the standard input is empty; `kubectl exec` and `docker exec` pass it on only with -i");
-    Archive::parse(&bytes).context("the standard input")
+    let mut stdin = io::stdin().lock();
+    let is_empty = stdin.fill_buf().context("the standard input cannot be read")?.is_empty();
+    ensure!(!is_empty, "the standard input is empty; `kubectl exec` and `docker exec` pass it on only with -i");
+    Archive::read(&mut stdin).context("the standard input")
 }

@@ -90,9 +90,9 @@ impl KeySource {
     /// Fetches the keys, and skips those that cannot be used.
     async fn fetch(&self) -> Result<Vec<WebKey>, FetchError> {
         let text = match self.file().map(str::to_owned) {
-            Some(path) => {
-                host::task::blocking(move || host::fs::read_to_string(&path)).await.map_err(std::io::Error::other)??
-            }
+            Some(path) => host::task::blocking(move || host::fs::read_config_to_string(&path))
+                .await
+                .map_err(std::io::Error::other)??,
             None => self.endpoint.get().await.map_err(FetchError::Download)?,
         };
         let document: Value = serde_json::from_str(text.trim_start_matches('\u{feff}'))?;

@@ -107,7 +107,7 @@ impl TokenLogin {
         let token = match self.source.clone() {
             TokenSource::Unsecured(tokens) => tokens.token(now),
             TokenSource::File(path) => {
-                let read = move || host::fs::read_to_string(&path).map_err(|error| format!("{path}: {error}"));
+                let read = move || host::fs::read_config_to_string(&path).map_err(|error| format!("{path}: {error}"));
                 host::task::blocking(read).await.map_err(|error| error.to_string())??
             }
             TokenSource::Endpoint(endpoint, request) => {

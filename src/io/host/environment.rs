@@ -13,6 +13,6 @@ impl Environment for ProcessEnvironment {
     }
 
     fn file(&self, path: &str) -> std::io::Result<String> {
-        crate::fs::read_to_string(path)
+        crate::fs::read_config_to_string(path)
     }
 }

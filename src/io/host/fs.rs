@@ -15,9 +15,10 @@ mod usage;
 
 pub use access::{close_to_others, is_open_to_others, is_shared, stranger_id};
 pub use dir::{
-    DirEntryInfo, FileStamp, absolute, create_dir, create_dir_all, create_dir_all_durably, exists, hard_link,
-    is_mount_point, is_public, list_dir, metadata_len, read, read_to_string, remove_dir_all, remove_empty_dir,
-    remove_file, rename, replace, stamp, sync_dir, total_and_usable_space, write_atomically, write_whole,
+    DirEntryInfo, FileStamp, MAX_CONFIG_BYTES, absolute, create_dir, create_dir_all, create_dir_all_durably, exists,
+    hard_link, is_mount_point, is_public, list_dir, metadata_len, read, read_config, read_config_to_string,
+    read_to_string, remove_dir_all, remove_empty_dir, remove_file, rename, replace, stamp, sync_dir,
+    total_and_usable_space, write_atomically, write_whole,
 };
 #[cfg(feature = "simulation")]
 pub(crate) use file::outside_only_cached;

@@ -162,7 +162,11 @@ fn warn_if_public(path: &str) {
 }
 
 fn read(settings: &dyn SslSettings, path: &str) -> Result<Vec<u8>, TlsError> {
-    host::fs::read(path).map_err(|error| TlsError::File { owner: settings.owner(), path: path.to_owned(), error })
+    host::fs::read_config(path).map_err(|error| TlsError::File {
+        owner: settings.owner(),
+        path: path.to_owned(),
+        error,
+    })
 }
 
 /// Returns the private key and all certificates in these PEM texts. There must be exactly one key.

@@ -15,6 +15,9 @@ use crate::interruption::{self, Signals};
 use crate::report::Report;
 use plan::{Plan, Step};
 
+/// The maximum size of an export. JSON makes it larger than the schemas that a registry holds.
+const MAX_FILE_BYTES: u64 = 512 << 20;
+
 const IMPORT: &str = "IMPORT";
 
 /// The options of `ottla schema import`.
@@ -29,7 +32,7 @@ pub struct ImportArgs {
 }
 
 pub async fn run(registry: &RegistryClient, args: &ImportArgs) -> Result<Report, ToolError> {
-    let file: ExportedSchemas = serde_json::from_str(&input::text(&args.file)?)
+    let file: ExportedSchemas = serde_json::from_str(&input::text_within(&args.file, MAX_FILE_BYTES)?)
         .map_err(|error| ToolError::file(&args.file, format!("it is not an export of schemas: {error}")))?;
     let plan = Plan::new(registry, &file).await.map_err(|error| error.context("nothing was imported"))?;
     let mut changes = Changes::new(args.dry_run);

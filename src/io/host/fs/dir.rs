@@ -1,6 +1,6 @@
 //! Directories, small files that are read or written in one call, and disk space.
 
-use std::io;
+use std::io::{self, Read as _};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -96,8 +96,37 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
 /// Reads a whole file as text; `InvalidData` if it is not UTF-8.
 pub fn read_to_string(path: impl AsRef<Path>) -> io::Result<String> {
     let path = path.as_ref();
+    as_text(path, read(path)?)
+}
+
+/// The maximum size of a file that configures a node or a client: properties, a JAAS file, a key store or a secret.
+pub const MAX_CONFIG_BYTES: u64 = 8 << 20;
+
+/// Reads a file that a user has named as configuration. The name may be wrong, and lead to a log segment or to
+/// `/dev/zero`. So the read stops after [`MAX_CONFIG_BYTES`], with the error `FileTooLarge`.
+pub fn read_config(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
+    let path = path.as_ref();
+    super::unreadable::whole(path, || {
+        if_simulated!(process => process.files().read(path));
+        let mut bytes = Vec::new();
+        may_block(|| std::fs::File::open(path)?.take(MAX_CONFIG_BYTES + 1).read_to_end(&mut bytes))?;
+        if bytes.len() as u64 > MAX_CONFIG_BYTES {
+            let reason = format!("the file is larger than {} MiB", MAX_CONFIG_BYTES >> 20);
+            return Err(io::Error::new(io::ErrorKind::FileTooLarge, reason));
+        }
+        Ok(bytes)
+    })
+}
+
+/// Works like [`read_config`]; `InvalidData` if the file is not UTF-8.
+pub fn read_config_to_string(path: impl AsRef<Path>) -> io::Result<String> {
+    let path = path.as_ref();
+    as_text(path, read_config(path)?)
+}
+
+fn as_text(path: &Path, bytes: Vec<u8>) -> io::Result<String> {
     let no_text = |_| io::Error::new(io::ErrorKind::InvalidData, "stream did not contain valid UTF-8");
-    String::from_utf8(read(path)?).map_err(no_text).map_err(|e| with_path(path, e))
+    String::from_utf8(bytes).map_err(no_text).map_err(|e| with_path(path, e))
 }
 
 /// Writes a file so that a crash leaves the old content or the new one, never a mixture

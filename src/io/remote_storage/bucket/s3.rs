@@ -30,7 +30,7 @@ impl CredentialsFile {
     }
 
     fn read(&self) -> Result<AwsCredential, String> {
-        let text = host::fs::read_to_string(&self.0).map_err(|error| error.to_string())?;
+        let text = host::fs::read_config_to_string(&self.0).map_err(|error| error.to_string())?;
         let pairs = config::parse_properties(text.trim_start_matches('\u{feff}'))
             .map_err(|error| format!("{}: {error}", self.0))?;
         let value = |key: &str| {

@@ -1,6 +1,8 @@
 //! The file that one step of a recovery passes to the next. It holds a fixed text that identifies the format, a
 //! version, an [`Archive`], and a checksum of all three.
 
+use std::io::Read;
+
 use anyhow::{Context, ensure};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use model::{LeaderEpoch, LogSummary, NodeId, Offset, PartitionIndex, ProducerId, Timestamp, TopicName, Uuid};
@@ -9,6 +11,7 @@ use wire::schema::Message;
 
 const MAGIC: &[u8] = b"ottla metadata\n";
 const VERSION: i16 = 0;
+const FOREIGN: &str = "it is not a file of `ottla metadata`";
 
 schema! {
     /// A copy of the metadata. `nodes` lists the stopped nodes that the copy was read from, or that it was rebuilt for.
@@ -73,9 +76,17 @@ impl Archive {
         Ok(out.freeze())
     }
 
+    /// Reads a file or a stream. A wrong file may be of any size, so it is refused after its first bytes.
+    pub fn read(input: &mut dyn Read) -> anyhow::Result<Self> {
+        let mut bytes = Vec::new();
+        input.take(MAGIC.len() as u64).read_to_end(&mut bytes)?;
+        ensure!(bytes == MAGIC, FOREIGN);
+        input.read_to_end(&mut bytes)?;
+        Self::parse(&bytes)
+    }
+
     /// Parses the content of a file.
     pub fn parse(bytes: &[u8]) -> anyhow::Result<Self> {
-        const FOREIGN: &str = "it is not a file of `ottla metadata`";
         let (content, sum) = bytes.split_last_chunk().context(FOREIGN)?;
         let mut body = Bytes::copy_from_slice(content.strip_prefix(MAGIC).context(FOREIGN)?);
         ensure!(crc32c::crc32c(content) == u32::from_be_bytes(*sum), "it is damaged or incomplete");
