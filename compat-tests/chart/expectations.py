@@ -20,7 +20,7 @@ def installed(release: Release, ids: list[int]) -> None:
     wait("the disruption budget", lambda: budget.items() <= release.objects("pdb")["ottla"]["status"].items())
     for node, pod in nodes.items():
         expect(f"exits of node {node}", pod.containers["ottla"].exit_codes, [])
-        report = json.loads(release.execute(node, "check-config", f"/etc/ottla/node-{node}.properties", "--json"))
+        report = json.loads(release.execute(node, "check-config", "/etc/ottla/server.properties", "--json"))
         expect(f"findings in the settings of node {node}", report["findings"], [])
     wait("a healthy cluster", lambda: release.admin("cluster", "health"))
 
@@ -69,14 +69,14 @@ def is_not_ready_while_behind(release: Release, traffic: Traffic) -> None:
 
 
 def stops_at_bad_setting(release: Release, traffic: Traffic) -> None:
-    """An upgrade with an invalid setting costs one pod, even if another pod's container restarts."""
+    """Without the hook, an upgrade with an invalid setting costs one pod, even if another pod's container restarts."""
     before = release.nodes()
 
     def has_failed() -> bool:
         pod = release.nodes().get(2)
         return pod is not None and "format" in pod.containers and any(pod.containers["format"].exit_codes)
 
-    release.apply(r"--set=config.log\.retention\.hours=soon")
+    release.apply(r"--set=checkConfig=false,config.log\.retention\.hours=soon")
     wait("the first pod to fail", has_failed)
     traffic.expect_progress()
 

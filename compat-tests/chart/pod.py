@@ -40,7 +40,8 @@ class Pod:
         self._supervise(self.spec["containers"], "Running", self.spec["restartPolicy"] == "Always")
         self.is_ready = False
         if not self.deleted.is_set():
-            self._report("Succeeded")
+            has_succeeded = all(container.has_succeeded() for container in self.containers.values())
+            self._report("Succeeded" if has_succeeded else "Failed")
         self.deleted.wait()
         for container in self.containers.values():
             container.stop(self.spec["terminationGracePeriodSeconds"])
@@ -62,6 +63,8 @@ class Pod:
             self._report(phase)
             self._refresh_volumes()
             containers = [it for it in containers if restarts_after_success or not it.has_succeeded()]
+            if self.spec["restartPolicy"] == "Never":
+                containers = [it for it in containers if not it.exit_codes]
 
     def _create(self, spec: Json) -> Container:
         ids = self.spec["securityContext"]

@@ -10,21 +10,32 @@ from sandbox import HOME
 from support import Failure, Json
 
 
+def expand(text: str, variables: dict[str, str]) -> str:
+    """Replaces $(NAME) by a variable, and $$ by $."""
+    return re.sub(r"\$\$|\$\((\w+)\)", lambda found: variables[found[1]] if found[1] else "$", text)
+
+
 class PodInputs:
     def __init__(self, api: Api, pod: Json) -> None:
         self.api = api
         self.metadata: Json = pod["metadata"]
-        self.volumes: dict[str, Json] = {volume["name"]: volume for volume in pod["spec"]["volumes"]}
+        self.volumes: dict[str, Json] = {volume["name"]: volume for volume in pod["spec"].get("volumes", [])}
 
     def environment(self, container: Json) -> dict[str, str]:
-        return {variable["name"]: self._value(variable["valueFrom"]) for variable in container["env"]}
+        variables: dict[str, str] = {}
+        for variable in container["env"]:
+            if "valueFrom" in variable:
+                variables[variable["name"]] = self._value(variable["valueFrom"])
+            else:
+                variables[variable["name"]] = expand(variable["value"], variables)
+        return variables
 
     def arguments(self, container: Json) -> list[str]:
         return [self._expand(text, container) for text in container["args"]]
 
     def mounts(self, container: Json) -> list[tuple[Path, str, bool]]:
         mounts = []
-        for mount in container["volumeMounts"]:
+        for mount in container.get("volumeMounts", []):
             source = self._directory(mount["name"]) / self._expand(mount.get("subPathExpr", ""), container)
             mounts.append((source, mount["mountPath"], mount.get("readOnly", False)))
         return mounts
@@ -47,7 +58,7 @@ class PodInputs:
                     (directory / "..new").replace(directory / file)
 
     def _expand(self, text: str, container: Json) -> str:
-        return re.sub(r"\$\((\w+)\)", lambda found: self.environment(container)[found[1]], text)
+        return expand(text, self.environment(container))
 
     def _directory(self, volume: str) -> Path:
         if claim := self.volumes[volume].get("persistentVolumeClaim"):

@@ -24,7 +24,7 @@ def rebuild(kubelet: Kubelet) -> None:
     traffic = Traffic(release, {"security.protocol": "SSL", "ssl.ca.location": str(authority.certificate)})
     traffic.expect_progress()
 
-    command = metadata(release, 0, "backup", "--output=-")
+    command = release.command(0, "metadata", "backup", "--config=/etc/ottla/node-0.properties", "--output=-")
     backup = pipe(command)
     verify = release.command(0, "metadata", "verify", "-")
     pipe(verify, backup)
@@ -59,7 +59,7 @@ def rebuild(kubelet: Kubelet) -> None:
 
 
 def metadata(release: Release, node: int, *arguments: str) -> list[str]:
-    return release.command(node, "metadata", *arguments, f"--config=/etc/ottla/node-{node}.properties")
+    return release.command(node, "metadata", *arguments, "--config=/etc/ottla/server.properties")
 
 
 def pipe(command: list[str], stdin: bytes = b"") -> bytes:

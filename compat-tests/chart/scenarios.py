@@ -14,6 +14,7 @@ from registry_client import Registry
 from release import CHART, IMAGE, Release
 from support import expect, refused, run, wait
 from traffic import TOPIC, Traffic
+from typos import typo, unchecked_typo
 
 # It has what JAAS, properties files, `--add-scram`, config providers, Kubernetes and shells give a meaning.
 PASSWORD = '-a,b="c" \\n ${env:X} $(NODE_ID) ]\';#'
@@ -33,6 +34,7 @@ def bad_values(_: Kubelet) -> None:
         ("podSecurityContext.runAsUser=0", "runAsUser"),
         (f"fullnameOverride={'a' * 42}", "41 characters"),
         ("scram.enabled=true", "need tls.secret"),
+        ("tls.secret=tls,tls.subject=O=a;b", "semicolon"),
         ("external.enabled=true", "needs scram.enabled"),
         (anonymous, "external.host is required"),
         (f"{anonymous},external.host=a", "needs {id}"),
@@ -279,6 +281,8 @@ SCENARIOS: dict[str, Callable[[Kubelet], None]] = {
         external,
         schema_registry,
         no_zone,
+        typo,
+        unchecked_typo,
         last_release,
         rebuild,
     ]

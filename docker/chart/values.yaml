@@ -49,6 +49,8 @@ controllers:
 
 # More settings for every node's server.properties, such as `log.retention.hours: 72`.
 config: {}
+# A Job checks `config` before an installation or an upgrade, and stops it if a node would not start.
+checkConfig: true
 # Variables from Secrets, each as `NAME: { secret: SECRET, key: KEY }`. In `config`: ${env:NAME}.
 secretEnv: {}
 # Names of Secrets, each mounted at /etc/secrets/NAME. In `config`: ${dir:/etc/secrets/NAME:KEY}.
@@ -68,7 +70,8 @@ racks:
 tls:
   # Fixed: whether it is set. The name of a Secret with tls.crt, tls.key (PKCS #8) and ca.crt.
   secret: ""
-  # The certificate's subject, in RFC 2253 form. Nodes admit no other subject as a node. Default: CN=<prefix of names>.
+  # The certificate's subject, in RFC 2253 form, such as 'CN=ottla,O=Acme\, Inc.'. Nodes admit no other subject as a
+  # node. Default: CN=<prefix of names>.
   subject: ""
   # The Secret's key that holds both the private key and the chain, such as tls-combined.pem. If set, it replaces
   # tls.crt and tls.key, and nodes load a renewed certificate without a restart.

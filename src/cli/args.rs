@@ -75,6 +75,9 @@ pub enum Command {
     /// Internal: keeps a maintenance pod of the Helm chart running, without a node.
     #[command(hide = true)]
     Idle,
+    /// Internal: checks the settings in the variable OTTLA_SETTINGS, for the hook of the Helm chart.
+    #[command(hide = true)]
+    CheckValues,
     /// Internal: a node of `ottla run`.
     #[command(hide = true)]
     RunNode(run::node::Args),

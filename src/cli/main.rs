@@ -4,6 +4,7 @@
 #[cfg(target_os = "linux")]
 mod allocator;
 mod args;
+mod check_values;
 mod container;
 mod format;
 mod idle;
@@ -95,6 +96,7 @@ fn main() -> ExitCode {
         Some(Command::RunLauncher(launcher)) => return run::launcher::main(&launcher),
         Some(Command::RunJanitor { directory }) => run::janitor::main(&directory),
         Some(Command::Idle) => idle::idle(),
+        Some(Command::CheckValues) => check_values::check_values(),
         Some(Command::Format(format)) => format::format(format),
         Some(Command::Metadata(command)) => command.run(),
         Some(Command::Container(container)) => {

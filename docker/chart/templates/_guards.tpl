@@ -36,7 +36,12 @@
 {{- fail "external.sourceRanges does not restrict a NodePort" }}
 {{- end }}
 {{- end }}
-{{- $wiring := include "ottla.wiring" (dict "root" . "pool" (dict "isBroker" true) "isVoter" true) | fromYaml }}
+{{- /* A node would split `super.users` at a semicolon, and would take ${a:b} for a variable. */}}
+{{- if or (contains ";" .Values.tls.subject) (contains "${" .Values.tls.subject) }}
+{{- fail "tls.subject cannot contain a semicolon or ${" }}
+{{- end }}
+{{- $own := include "ottla.ownVariables" . | fromYaml }}
+{{- $wiring := include "ottla.wiring" (dict "root" . "pool" (dict "isBroker" true) "own" $own) | fromYaml }}
 {{- $alternatives := list "broker.id" "log.dir" "metadata.log.dir" "controller.quorum.bootstrap.servers" }}
 {{- range $key, $value := .Values.config }}
 {{- if or (hasKey $wiring $key) (has $key $alternatives) }}

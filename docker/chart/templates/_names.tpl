@@ -39,19 +39,10 @@ are voters: two StatefulSets would restart two brokers at once.
 {{ include "ottla.name" . }}-broker-0.{{ include "ottla.domain" . }}:9094
 {{- end }}
 
-{{/*
-Where clients outside Kubernetes reach a broker. Takes a dict with `root` and optionally `id`. Without `id`, the address
-has variables, which each node replaces with its own id and port.
-*/}}
+{{/* Where clients outside Kubernetes reach a broker. Takes a dict with `root`, and the broker's `id` and `nodePort`. */}}
 {{- define "ottla.externalAddress" -}}
-{{- $external := .root.Values.external }}
-{{- $id := "${env:NODE_ID}" }}
-{{- $nodePort := "${dir:/etc/node:port}" }}
-{{- if hasKey . "id" }}
-{{- $id = toString .id }}
-{{- $nodePort = add $external.firstNodePort .id }}
-{{- end -}}
-{{ $external.host | replace "{id}" $id }}:{{ eq $external.type "NodePort" | ternary $nodePort $external.port }}
+{{- $external := .root.Values.external -}}
+{{ $external.host | replace "{id}" (toString .id) }}:{{ eq $external.type "NodePort" | ternary .nodePort $external.port }}
 {{- end }}
 
 {{/* `helm upgrade --reuse-values` does not add the defaults of a newer chart, so the default is repeated here. */}}

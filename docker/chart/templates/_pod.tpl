@@ -1,4 +1,4 @@
-{{/* What the pods of the nodes and of the Job share. */}}
+{{/* What the pods of the nodes and of the Jobs share. */}}
 
 {{- define "ottla.pod" -}}
 automountServiceAccountToken: false
@@ -68,9 +68,7 @@ env:
 volumeMounts:
   - { name: data, mountPath: /data }
   - { name: files, mountPath: /etc/ottla, readOnly: true }
-  {{- if include "ottla.hasPortFile" . }}
-  - { name: files, subPathExpr: port-$(NODE_ID), mountPath: /etc/node/port, readOnly: true }
-  {{- end }}
+  - { name: nodes, subPathExpr: node-$(NODE_ID), mountPath: /etc/node/own.properties, readOnly: true }
   {{- if .root.Values.tls.secret }}
   - { name: tls, mountPath: /etc/tls, readOnly: true }
   {{- end }}

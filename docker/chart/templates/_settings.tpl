@@ -5,16 +5,39 @@
 {{- range $key, $value := . }}
 {{- /* Helm reads numbers as floats, and would print 1073741824 as 1.073741824e+09. JSON has all the digits. */}}
 {{- $text := kindIs "string" $value | ternary $value (toJson $value) }}
-{{ $key }}={{ $text | replace "\\" "\\\\" | replace "\n" "\\n" | replace "\r" "\\r" }}
+{{- $text = $text | replace "\\" "\\\\" | replace "\n" "\\n" | replace "\r" "\\r" }}
+{{- /* A node reads the file as ISO 8859-1, as Java does. So "Müller" must be written as "M\u00fcller". */}}
+{{- range $character := regexFindAll "[^ -~]" $text -1 | uniq }}
+{{- $text = $text | replace $character (include "ottla.unicodeEscape" $character) }}
+{{- end }}
+{{ $key }}={{ $text }}
+{{- end }}
+{{- end }}
+
+{{/* Writes one character as Java's escapes, of which each stands for a unit of UTF-16. */}}
+{{- define "ottla.unicodeEscape" -}}
+{{- $digits := printf "%x" . }}
+{{- if gt (len .) 1 }}
+{{- /* Go quotes such a character as "\u00fc" or "\U0001f600". */}}
+{{- $digits = printf "%+q" . | trimAll "\"" | substr 2 -1 }}
+{{- end }}
+{{- $code := printf "0x%s" $digits | int64 }}
+{{- if lt $code 0x10000 }}
+{{- printf "\\u%04x" $code }}
+{{- else }}
+{{- $offset := sub $code 0x10000 }}
+{{- printf "\\u%04x\\u%04x" (add 0xd800 (div $offset 0x400)) (add 0xdc00 (mod $offset 0x400)) }}
 {{- end }}
 {{- end }}
 
 {{- define "ottla.providers" -}}
-config.providers: env,dir
+config.providers: env,dir,file
 config.providers.env.class: org.apache.kafka.common.config.provider.EnvVarConfigProvider
 config.providers.env.param.allowlist.pattern: NODE_ID|POD_NAME|VOTERS|ZONE
 config.providers.dir.class: org.apache.kafka.common.config.provider.DirectoryConfigProvider
 config.providers.dir.param.allowed.paths: /etc/tls
+config.providers.file.class: org.apache.kafka.common.config.provider.FileConfigProvider
+config.providers.file.param.allowed.paths: /etc/node
 {{- end }}
 
 {{- define "ottla.stores" -}}
@@ -46,33 +69,24 @@ replica.selector.class: org.apache.kafka.common.replica.RackAwareReplicaSelector
 
 {{/*
 The settings that must agree with the pods and Services.
-Takes a dict with `root`, `pool`, `isVoter` and optionally `id`.
+Takes a dict with `root`, `pool` and `own`, which holds either "ottla.ownValues" or "ottla.ownVariables".
 */}}
 {{- define "ottla.wiring" -}}
 {{- $values := .root.Values }}
-{{- $host := printf "${env:POD_NAME}.%s" (include "ottla.domain" .root) }}
-{{- $roles := list }}
-{{- $listeners := list }}
-{{- if .pool.isBroker }}
-{{- $roles = list "broker" }}
-{{- $listeners = list "CLIENT://:9092" "INTERNAL://:9094" }}
-{{- end }}
-{{- if .isVoter }}
-{{- $roles = append $roles "controller" }}
-{{- $listeners = append $listeners "CONTROLLER://:9093" }}
-{{- end }}
 {{- $isExternal := and .pool.isBroker ($values.external).enabled }}
 {{- $internal := empty $values.tls.secret | ternary "PLAINTEXT" "SSL" }}
 {{- $client := $values.scram.enabled | ternary "SASL_SSL" $internal -}}
 {{ include "ottla.providers" . }}
-process.roles: {{ join "," $roles }}
+process.roles: {{ .own.roles }}
 node.id: ${env:NODE_ID}
 controller.quorum.voters: ${env:VOTERS}
 controller.listener.names: CONTROLLER
 inter.broker.listener.name: INTERNAL
-listeners: {{ join "," $listeners }}{{ if $isExternal }},EXTERNAL://:9095{{ end }}
-advertised.listeners: {{ join "," $listeners | replace "://" (printf "://%s" $host) }}
-{{- if $isExternal }},EXTERNAL://{{ include "ottla.externalAddress" . }}{{ end }}
+listeners: {{ .own.listeners }}{{ if $isExternal }},EXTERNAL://:9095{{ end }}
+advertised.listeners: {{ .own.advertised }}
+{{- if $isExternal }}
+{{- $node := dict "root" .root "id" "${env:NODE_ID}" "nodePort" .own.nodePort }},EXTERNAL://{{ include "ottla.externalAddress" $node }}
+{{- end }}
 listener.security.protocol.map: CLIENT:{{ $client }},INTERNAL:{{ $internal }},CONTROLLER:{{ $internal }}
 {{- if $isExternal }},EXTERNAL:{{ $client }}{{ end }}
 # Not the volume's root, which belongs to root and may hold lost+found.
@@ -90,9 +104,9 @@ broker.rack: ${env:ZONE}
 listener.name.internal.ssl.client.auth: required
 listener.name.controller.ssl.client.auth: required
 # The CA may issue certificates to others too. Without a DEFAULT rule, any other subject fails to authenticate.
-{{- $rule := printf "RULE:^(%s)$/$1/" (include "ottla.subject" .root | regexQuoteMeta) }}
-listener.name.internal.ssl.principal.mapping.rules: {{ quote $rule }}
-listener.name.controller.ssl.principal.mapping.rules: {{ quote $rule }}
+{{- $rule := printf "RULE:^(%s)$/$1/" (include "ottla.subject" .root | regexQuoteMeta | replace "/" "\\/") }}
+listener.name.internal.ssl.principal.mapping.rules: {{ toJson $rule }}
+listener.name.controller.ssl.principal.mapping.rules: {{ toJson $rule }}
 {{- end }}
 {{- if $values.scram.enabled }}
 sasl.enabled.mechanisms: SCRAM-SHA-512
@@ -103,11 +117,12 @@ listener.name.external.scram-sha-512.sasl.jaas.config: org.apache.kafka.common.s
 {{- end }}
 {{- if $values.acls.enabled }}
 authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer
-super.users: "User:{{ prepend $values.acls.superUsers (include "ottla.subject" .root) | join ";User:" }}"
+{{- $superUsers := prepend $values.acls.superUsers (include "ottla.subject" .root) }}
+super.users: {{ printf "User:%s" (join ";User:" $superUsers) | toJson }}
 {{- end }}
 {{- end }}
 
-{{/* Takes a dict with `root`, `pool` and `isVoter`. */}}
+{{/* Takes the same dict as "ottla.wiring". */}}
 {{- define "ottla.serverProperties" -}}
 {{- $settings := include "ottla.defaults" .root | fromYaml }}
 {{- range $key, $value := .root.Values.config }}
@@ -118,14 +133,9 @@ super.users: "User:{{ prepend $values.acls.superUsers (include "ottla.subject" .
 {{- $key := "config.providers.env.param.allowlist.pattern" }}
 {{- $_ := set $wiring $key (printf "%s|%s" (get $wiring $key) $variable) }}
 {{- end }}
-{{- $paths := list "/etc/tls" }}
 {{- if .root.Values.secretFiles }}
-{{- $paths = append $paths "/etc/secrets" }}
+{{- $_ := set $wiring "config.providers.dir.param.allowed.paths" "/etc/tls,/etc/secrets" }}
 {{- end }}
-{{- if include "ottla.hasPortFile" . }}
-{{- $paths = append $paths "/etc/node" }}
-{{- end }}
-{{- $_ := set $wiring "config.providers.dir.param.allowed.paths" (join "," $paths) }}
 {{- include "ottla.properties" $wiring | trim }}
 {{ include "ottla.properties" $settings }}
 {{- end }}

@@ -1,5 +1,5 @@
 {{- $name := include "ottla.name" . }}
-{{- $config := "--config=/etc/ottla/node-$(NODE_ID).properties" }}
+{{- $config := "--config=/etc/ottla/server.properties" }}
 {{- range $pool := include "ottla.pools" . | fromJsonArray }}
 {{- $context := dict "root" $ "pool" $pool }}
 {{- $selector := include "ottla.selector" $ | fromYaml | merge (dict "app.kubernetes.io/component" $pool.name) }}
@@ -125,6 +125,8 @@ spec:
           downwardAPI:
             items:
               {{- include "ottla.fileItems" $context | trim | nindent 14 }}
+        - name: nodes
+          configMap: { name: {{ include "ottla.nodesName" $context }} }
         {{- if $.Values.tls.secret }}
         - {{ include "ottla.tlsVolume" $ | indent 10 | trim }}
         {{- end }}

@@ -39,7 +39,7 @@ mod transactions;
 #[cfg(feature = "probe")]
 pub use probe::Probe;
 pub use server::Running;
-pub use server::config_check::{certificate_warnings, check_config, login_warnings};
+pub use server::config_check::{certificate_warnings, check_config, check_values, login_warnings};
 pub use server::directories::{FormatOptions, check_directories, format};
 pub use server::recovery::{back_up_metadata, stopped_node};
 

@@ -22,11 +22,8 @@ use crate::metrics;
 /// A node would not start with this configuration.
 pub fn check_config(config: &NodeConfig) -> BoxFuture<'_, anyhow::Result<()>> {
     Box::pin(async move {
-        config.check_restrictions()?;
-        replica_selector::check(config)?;
-        metrics::naming(config)?;
+        check_values(config)?;
         RemoteStore::check(config)?;
-        requests::authorizer(config)?;
         let shared: SharedConfig = Arc::new(ArcSwap::from_pointee(config.clone()));
         for listener in &config.listeners.all {
             if listener.protocol.has_sasl() {
@@ -61,6 +58,18 @@ pub fn check_config(config: &NodeConfig) -> BoxFuture<'_, anyhow::Result<()>> {
         }
         Ok(())
     })
+}
+
+/// Runs the part of [`check_config`] that reads no file and no credentials.
+///
+/// # Errors
+/// A node would not start with this configuration.
+pub fn check_values(config: &NodeConfig) -> anyhow::Result<()> {
+    config.check_restrictions()?;
+    replica_selector::check(config)?;
+    metrics::naming(config)?;
+    requests::authorizer(config)?;
+    Ok(())
 }
 
 /// Returns warnings about the settings by which the listeners accept tokens.
