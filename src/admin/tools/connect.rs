@@ -1,6 +1,8 @@
 //! Connects a command to the cluster that its options name.
 
+mod behaviour;
 mod channel;
+pub mod foreign_keys;
 pub mod settings;
 
 use client::cluster::{Cluster, DEFAULT_TIMEOUT};
@@ -10,6 +12,7 @@ use host::task::compiled_once;
 use crate::error::ToolError;
 use crate::escapes::shell_word;
 use crate::options::Options;
+pub use behaviour::Behaviour;
 pub use settings::{PROFILE_VARIABLE, RUN_VARIABLE, SERVERS_VARIABLE};
 
 /// Connects to the cluster that the options, the profile or the environment name.
@@ -18,11 +21,19 @@ pub use settings::{PROFILE_VARIABLE, RUN_VARIABLE, SERVERS_VARIABLE};
 /// No broker is reachable, or an address or a setting is invalid.
 #[compiled_once]
 pub async fn connect(options: &Options) -> Result<Cluster, ToolError> {
+    let (cluster, _) = connect_with_behaviour(options).await?;
+    Ok(cluster)
+}
+
+/// Works like [`connect`], for a command that reads or writes records, and so must obey more of the client's file.
+#[compiled_once]
+pub async fn connect_with_behaviour(options: &Options) -> Result<(Cluster, Behaviour), ToolError> {
     let mut target = settings::read(options, &|name| std::env::var(name).ok())?;
     if let Some(timeout) = options.timeout {
         target.dialer.outage_timeout = timeout;
     }
-    Ok(Cluster::start(target.addresses, target.dialer, options.timeout.unwrap_or(DEFAULT_TIMEOUT)).await?)
+    let cluster = Cluster::start(target.addresses, target.dialer, options.timeout.unwrap_or(DEFAULT_TIMEOUT)).await?;
+    Ok((cluster, target.behaviour))
 }
 
 /// Returns the shell command that runs `ottla ARGUMENTS` against the same cluster. `arguments` is not quoted.

@@ -5,6 +5,7 @@
 //! are ordered only within a partition.
 
 mod blocked;
+mod client_file;
 mod decoder;
 pub mod filter;
 pub mod format;
@@ -20,7 +21,7 @@ use client::consumer::{Fetcher, GroupConsumer, Position, Progress, ShareConsumer
 use sorting::Collect as _;
 
 use crate::completion;
-use crate::connect::connect;
+use crate::connect::{connect, connect_with_behaviour};
 use crate::error::ToolError;
 use crate::options::{Options, Run};
 use crate::patterns::TopicArguments;
@@ -44,6 +45,9 @@ pub struct ConsumeArgs {
     /// `--from` applies only to partitions without a committed offset.
     #[arg(long, short, value_name = "GROUP", conflicts_with_all = ["until", "filter"], add = completion::groups())]
     group: Option<String>,
+    /// True if the client's file has `enable.auto.commit=false`.
+    #[arg(skip)]
+    never_commits: bool,
     /// Joins this share group, and acknowledges each record that is printed.
     ///
     /// The group's `share.auto.offset.reset` and `share.isolation.level` decide which records are delivered. A new
@@ -52,9 +56,9 @@ pub struct ConsumeArgs {
     #[arg(conflicts_with_all = ["group", "from", "from_beginning", "until", "isolation_level", "filter"])]
     share: Option<String>,
     /// The start position in each partition: earliest, latest, an offset, -10 for ten offsets before the end,
-    /// @2026-01-31T12:00:00 for a time, or @2h for two hours ago.
-    #[arg(long, value_name = "POSITION", default_value = "latest", allow_hyphen_values = true, value_parser = position::parse)]
-    from: Position,
+    /// @2026-01-31T12:00:00 for a time, or @2h for two hours ago. The default is latest.
+    #[arg(long, value_name = "POSITION", allow_hyphen_values = true, value_parser = position::parse)]
+    from: Option<Position>,
     /// The same as `--from earliest`.
     #[arg(long, conflicts_with = "from")]
     from_beginning: bool,
@@ -89,7 +93,8 @@ pub struct ConsumeArgs {
     /// `read_committed` leaves out aborted transactions, and does not read past an open one.
     ///
     /// It is the default if both --json and --until are given, and the command then fails if an open transaction keeps
-    /// it from reading to the end. Otherwise the default is `read_uncommitted`.
+    /// it from reading to the end. Otherwise the default is `read_uncommitted`. An `isolation.level` in the client
+    /// properties replaces either default.
     #[arg(long, value_enum)]
     isolation_level: Option<IsolationLevel>,
 }
@@ -104,13 +109,14 @@ enum IsolationLevel {
 
 impl Run for ConsumeArgs {
     async fn run(mut self, options: &Options) -> Result<Report, ToolError> {
-        let mut cluster = connect(options).await?;
+        let (mut cluster, behaviour) = connect_with_behaviour(options).await?;
+        self.obey(&behaviour)?;
         TopicArguments::Partitions(&mut self.partitions).expand(&mut cluster).await?;
         let selected = selection::select(&mut cluster, &self.partitions).await?;
         // These lines are what `produce --from-json` copies, and it would turn aborted records into committed ones.
         let is_export = options.json && self.until.is_some();
         let is_read_committed = self.isolation_level.map_or(is_export, |level| level == IsolationLevel::ReadCommitted);
-        let from = if self.from_beginning { Position::Earliest } else { self.from };
+        let from = if self.from_beginning { Position::Earliest } else { self.from.unwrap_or(Position::Latest) };
         let style = Style { is_terminal: io::stdout().is_terminal(), null_marker: self.null_marker };
         let format = (!options.json).then_some((self.format, style));
         let registry = RegistryClient::new(self.schema_registry.as_deref(), &cluster);
@@ -128,7 +134,8 @@ impl Run for ConsumeArgs {
         }
         if let Some(group) = self.group {
             let (topics, heartbeats) = (whole_topics("--group")?, connect(options).await?);
-            let consumer = GroupConsumer::join(cluster, heartbeats, group, topics, from, is_read_committed);
+            let mut consumer = GroupConsumer::join(cluster, heartbeats, group, topics, from, is_read_committed);
+            consumer.set_auto_commit(!self.never_commits);
             return group::run(Consumer::Group(Box::new(consumer)), left, printer).await;
         }
         if from == Position::Latest && self.until.is_some() {

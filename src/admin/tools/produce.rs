@@ -6,6 +6,8 @@ mod encoders;
 mod expiry;
 mod json;
 mod lines;
+pub mod partitioner;
+pub mod placement;
 mod rest;
 mod source;
 
@@ -17,13 +19,15 @@ use model::batch::Compression;
 use serde::Serialize;
 
 use crate::completion;
-use crate::connect::connect;
+use crate::connect::connect_with_behaviour;
 use crate::error::ToolError;
 use crate::escapes::unescape;
 use crate::options::{self, Options, Run};
 use crate::report::{Report, counted, note};
 use encoders::SubjectArgs;
 use lines::LineReader;
+use partitioner::Partitioner;
+use placement::Placement;
 use rest::Rest;
 use source::Source;
 
@@ -72,9 +76,15 @@ pub struct ProduceArgs {
     /// The producer's `acks` setting: `all` waits for all in-sync replicas, `1` only for the leader.
     #[arg(long, default_value = "all", value_parser = acks, allow_negative_numbers = true)]
     acks: i16,
-    /// The partition for all records. By default records are partitioned by key, as in Kafka's Java client.
+    /// The partition for all records. By default records are partitioned by key.
     #[arg(long, short, value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
+    /// How a key chooses its partition. The default is murmur2, as in Kafka's Java client; librdkafka uses crc32.
+    ///
+    /// Without this option, tombstones are refused if a compacted topic has its keys in other partitions than murmur2
+    /// chooses, because they would delete nothing.
+    #[arg(long, value_enum, value_name = "NAME", conflicts_with = "partition")]
+    partitioner: Option<Partitioner>,
     /// The maximum batch size in bytes, before compression. Batches also keep within the topic's `max.message.bytes`.
     #[arg(long, value_name = "BYTES", default_value = "512KiB", value_parser = crate::units::parse_size::<usize>)]
     batch_size: usize,
@@ -109,7 +119,12 @@ pub struct ProducedPartition {
 impl Run for ProduceArgs {
     async fn run(self, options: &Options) -> Result<Report, ToolError> {
         let mut source = Source::open(self.file.as_deref(), LineReader::new(&self))?;
-        let cluster = connect(options).await?;
+        let (mut cluster, behaviour) = connect_with_behaviour(options).await?;
+        let has_keys = self.key.is_some() || self.key_separator.is_some() || self.from_json;
+        if has_keys && self.partition.is_none() {
+            let named = if self.partitioner.is_some() { self.partitioner } else { behaviour.partitioner()? };
+            source.lines.placement = Placement::examine(&mut cluster, &self.topic, named).await;
+        }
         source.lines.encoders = self.subjects.load(&cluster, &self.topic).await?;
         let accumulator = Accumulator::new(self.compression, self.batch_size, self.partition);
         let sender = Sender::start(cluster, &self.topic, self.acks, accumulator).await?;

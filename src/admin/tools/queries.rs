@@ -40,6 +40,8 @@ pub use crate::partition::state::{
     PartitionState, read_for_display as partitions, read_metadata as partition_states, reassignments,
 };
 pub use crate::previewed::Previewed;
+pub use crate::produce::partitioner::Partitioner;
+pub use crate::produce::placement::place;
 pub use crate::report::{Report, write_stdout};
 pub use crate::rule::{ListedRule, rules};
 pub use crate::schema::client::RegistryClient;

@@ -19,6 +19,10 @@ use super::formatter::Formatter;
 use super::properties::Properties;
 use super::{RETRY_INTERVAL, failure, wait_for};
 
+/// The keys of a client's file that the script obeys, apart from those of the connection.
+const CLIENT_KEYS: [&str; 5] =
+    ["group.id", "auto.offset.reset", "isolation.level", "enable.auto.commit", "allow.auto.create.topics"];
+
 /// Prints the records of a topic.
 #[derive(Debug, clap::Args)]
 pub struct Consumer {
@@ -49,15 +53,23 @@ pub struct Consumer {
     /// print.key, print.headers, key.separator, and so on.
     #[arg(long, alias = "property")]
     formatter_property: Vec<String>,
+    /// `enable.auto.commit`.
+    #[arg(skip)]
+    commits: bool,
+    /// `allow.auto.create.topics`.
+    #[arg(skip)]
+    may_create_topic: bool,
 }
 
 impl Consumer {
     pub async fn run(mut self) -> Result<String> {
-        let mut client = Properties::parse(&self.command_property)?
-            .with_defaults(self.command_config.as_ref(), &["group.id", "auto.offset.reset", "isolation.level"])?;
+        let mut client =
+            Properties::parse(&self.command_property)?.with_defaults(self.command_config.as_ref(), &CLIENT_KEYS)?;
         self.group = self.group.or(client.take("group.id"));
         self.offset = self.offset.or(client.take("auto.offset.reset"));
         self.isolation_level = self.isolation_level.or(client.take("isolation.level"));
+        self.commits = client.take_flag("enable.auto.commit", true);
+        self.may_create_topic = client.take_flag("allow.auto.create.topics", true);
         ensure!(self.group.is_none() || self.partition.is_none(), "a member of a group cannot choose its --partition");
         let options = client.into_options(self.bootstrap_server.clone(), self.command_config.clone());
         let formatter = Formatter::new(Properties::parse(&self.formatter_property)?)?;
@@ -112,7 +124,8 @@ impl Consumer {
         }
         if let Some(group) = self.group.clone() {
             let (heartbeats, topics) = (queries::connect(options).await?, vec![self.topic.clone()]);
-            let joined = GroupConsumer::join(cluster, heartbeats, group, topics, from, is_read_committed);
+            let mut joined = GroupConsumer::join(cluster, heartbeats, group, topics, from, is_read_committed);
+            joined.set_auto_commit(self.commits);
             return Ok(member.insert(joined).consume(limit, printer).await?);
         }
         let starts = from.resolve(&mut cluster, &partitions, is_read_committed).await?;
@@ -143,7 +156,9 @@ impl Consumer {
     /// Waits until the topic exists. As with Kafka's consumer, the request may make the broker create it.
     async fn partitions(&self, cluster: &mut Cluster) -> Result<BTreeSet<TopicPartition>> {
         let topic = MetadataRequestTopic::default().with_name(Some(client::protocol::topic_name(&self.topic)));
-        let request = MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(true);
+        let request = MetadataRequest::default()
+            .with_topics(Some(vec![topic]))
+            .with_allow_auto_topic_creation(self.may_create_topic);
         let absent = [ErrorCode::UnknownTopicOrPartition.code(), ErrorCode::LeaderNotAvailable.code()];
         let mut has_warned = false;
         loop {

@@ -41,6 +41,7 @@ impl Producer {
             .option("key-separator", separator(&mut reader, "parse.key", "key.separator"))
             .option("headers-separator", separator(&mut reader, "parse.headers", "headers.delimiter"))
             .option("null-marker", reader.take("null.marker"))
+            .option("partitioner", client.take("partitioner"))
             .option("acks", self.request_required_acks.or(client.take("acks")))
             .option("compression", self.compression_codec.or(client.take("compression.type")));
         reader.finish("produce")?;

@@ -6,12 +6,14 @@ use client::cluster::{Address, Dialer};
 use config::{Scope, Settings};
 use sorting::Collect as _;
 
-use super::channel;
+use super::{Behaviour, channel, foreign_keys};
 use crate::error::ToolError;
 use crate::input;
 use crate::options::Options;
 
 const BOOTSTRAP_SERVERS: &str = "bootstrap.servers";
+/// librdkafka's other name for `bootstrap.servers`.
+const BROKER_LIST: &str = "metadata.broker.list";
 const DEFAULT_ADDRESS: &str = "127.0.0.1:9092";
 /// The environment variable with the addresses to use if nothing else names any.
 pub const SERVERS_VARIABLE: &str = "KAFKA_BOOTSTRAP_SERVERS";
@@ -24,12 +26,12 @@ pub const RUN_VARIABLE: &str = "OTTLA_RUN_CONFIG";
 type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// A cluster, and the way to connect to it.
-#[derive(Debug)]
 pub struct Target {
     pub addresses: Vec<Address>,
     /// Opens the connections. Its `origin` field holds the command-line options that select this login, such as
     /// `--profile prod`, so that suggested commands can repeat them. Secret values are masked.
     pub dialer: Dialer,
+    pub behaviour: Behaviour,
 }
 
 /// Reads the settings. The addresses come from the first of these that has any: `-b`, `-X`, the file or profile, and
@@ -74,8 +76,13 @@ pub fn read(options: &Options, variables: Variables<'_>) -> Result<Target, ToolE
     // Kafka's `ConfigDef` trims every value.
     let mut settings: Settings = all.map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned())).collect_map();
     let has_controllers = settings.contains_key("bootstrap.controllers");
-    // A client's file may also have settings for producers and consumers, which the tools do not use. Drop those before
-    // resolving `${...}` variables, so that a variable in an unused setting cannot cause an error.
+    if let Some(brokers) = settings.remove(BROKER_LIST) {
+        settings.entry(BOOTSTRAP_SERVERS.to_owned()).or_insert(brokers);
+    }
+    // A client's file may also have settings for producers and consumers, which the connection does not use. Set those
+    // aside before resolving `${...}` variables, so that a variable in an unused setting cannot cause an error.
+    let mut others = settings.clone();
+    others.retain(|key, _| !is_used(key));
     settings.retain(|key, _| is_used(key));
 
     let sources = file.iter().map(|file| file.display().to_string());
@@ -91,12 +98,18 @@ pub fn read(options: &Options, variables: Variables<'_>) -> Result<Target, ToolE
         ([], None) if has_controllers => {
             return Err(invalid("bootstrap.controllers is not supported: name a broker".to_owned()));
         }
-        ([], None) => (SERVERS_VARIABLE.to_owned(), variable(SERVERS_VARIABLE).unwrap_or(DEFAULT_ADDRESS.to_owned())),
+        ([], None) => {
+            if let Some(key) = foreign_keys::naming_brokers(&others) {
+                return Err(invalid(format!("{key} is not supported: name the brokers in {BOOTSTRAP_SERVERS}")));
+            }
+            (SERVERS_VARIABLE.to_owned(), variable(SERVERS_VARIABLE).unwrap_or(DEFAULT_ADDRESS.to_owned()))
+        }
     };
     if text.contains('@') {
         return Err(ToolError::Usage(format!("{origin}: an address is HOST:PORT; a login goes into sasl.jaas.config")));
     }
     let addresses = Address::parse_list(&text).map_err(|reason| ToolError::Usage(format!("{origin}: {reason}")))?;
+    foreign_keys::check_tls(&settings).map_err(invalid)?;
     let client_id = settings.get("client.id").cloned();
     let java_options = variable("KAFKA_OPTS").unwrap_or_default();
     let mut dialer = Dialer::new(channel::build(settings, &java_options).map_err(invalid)?);
@@ -106,7 +119,7 @@ pub fn read(options: &Options, variables: Variables<'_>) -> Result<Target, ToolE
         let shown = if may_be_secret(key.trim(), value) { "SECRET" } else { value };
         dialer.origin.extend(["-X".to_owned(), format!("{key}={shown}")]);
     }
-    Ok(Target { addresses, dialer })
+    Ok(Target { addresses, dialer, behaviour: Behaviour::new(others, source) })
 }
 
 /// Returns true if a setting must not be printed. The parameters of a config provider are not declared anywhere, so
@@ -174,6 +187,12 @@ mod tests {
         std::fs::write(dir.join("prod.properties"), "\u{feff}bootstrap.servers = prod:1 \r").unwrap();
         std::fs::write(dir.join("other"), "bootstrap.servers=other:1\nacks=${absent:x}").unwrap();
         std::fs::write(dir.join("controllers"), "bootstrap.controllers=c:1").unwrap();
+        std::fs::write(dir.join("kcat"), "metadata.broker.list=kcat:1\nssl.ca.location=ca.pem").unwrap();
+        std::fs::write(dir.join("spring"), "spring.kafka.bootstrap-servers=spring:1").unwrap();
+        std::fs::write(dir.join("misspelt"), "bootstrap.server=misspelt:1").unwrap();
+        std::fs::write(dir.join("tuning"), "linger.ms=5\nmetadata.recovery.rebootstrap.trigger.ms=9").unwrap();
+        std::fs::write(dir.join("revoking"), "security.protocol=ssl\nssl.crl.location=crl.pem").unwrap();
+        std::fs::write(dir.join("mutual"), "security.protocol=ssl\nssl.key.location=key.pem").unwrap();
         let dir = dir.to_str().unwrap();
         let line = Line::parse_from(format!("ottla {line}").replace("DIR", dir).split_whitespace());
         let variables = [variables, &[("HOME", home.path().to_str().unwrap())]].concat();
@@ -193,6 +212,10 @@ mod tests {
         assert_eq!(addresses("--command-config DIR/other", &both), "other:1");
         assert_eq!(addresses("--command-config DIR/other -X bootstrap.servers=x:1", &both), "x:1");
         assert_eq!(addresses("-X bootstrap.servers=x:1 -b b:1", &both), "b:1");
+        assert_eq!(addresses("--command-config DIR/kcat", &both), "kcat:1");
+        assert_eq!(addresses("--command-config DIR/kcat -X bootstrap.servers=x:1", &both), "x:1");
+        assert_eq!(addresses("--command-config DIR/spring -b b:1", &both), "b:1");
+        assert_eq!(addresses("--command-config DIR/tuning", &both), "variable:1");
     }
 
     #[test]
@@ -202,6 +225,11 @@ mod tests {
             ("-X bootstrap.servers=", "-X: bootstrap.servers: there is no address"),
             ("--profile test", "there is no profile test: DIR/test.properties does not exist"),
             ("--command-config DIR/controllers", "DIR/controllers: bootstrap.controllers is not supported"),
+            ("--command-config DIR/spring", "DIR/spring: spring.kafka.bootstrap-servers is not supported"),
+            ("--command-config DIR/misspelt", "DIR/misspelt: bootstrap.server is not supported"),
+            ("--command-config DIR/kcat -X security.protocol=SSL", "DIR/kcat with -X: ssl.ca.location is a key of"),
+            ("--command-config DIR/mutual", "DIR/mutual: ssl.key.location is a key of librdkafka"),
+            ("--command-config DIR/revoking", "DIR/revoking: ssl.crl.location is not supported"),
             ("-X acks=1", "-X acks is not supported"),
             ("-X ssl.trustore.location=a", "-X ssl.trustore.location is not supported"),
             ("--profile prod -X security.protocol=tls", "DIR/prod.properties with -X: security.protocol: tls is"),

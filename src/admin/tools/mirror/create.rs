@@ -203,6 +203,7 @@ pub(super) fn client_settings(file: &Path) -> Result<config::Settings, ToolError
     });
     config::resolve_providers(&mut client, &host::environment::ProcessEnvironment)
         .map_err(|error| ToolError::file(file, error))?;
+    crate::connect::foreign_keys::check_tls(&client).map_err(|reason| ToolError::file(file, reason))?;
     let protocol = client.get("security.protocol").cloned().unwrap_or_default().to_uppercase();
     client.retain(|key, _| {
         key == "security.protocol"

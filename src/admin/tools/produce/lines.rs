@@ -1,5 +1,7 @@
 //! Parses lines into records (Kafka's `LineMessageReader`).
 
+use std::sync::Once;
+
 use bytes::Bytes;
 use client::producer::NewRecord;
 use model::batch::Header;
@@ -7,6 +9,9 @@ use model::batch::Header;
 use super::ProduceArgs;
 use super::encoders::Encoders;
 use super::json::JsonLine;
+use super::placement::Placement;
+use crate::input::MAX_BYTES;
+use crate::report::note;
 
 /// Splits the input into lines, and lines into headers, key and value.
 #[derive(Debug)]
@@ -17,6 +22,9 @@ pub struct LineReader {
     null_marker: Option<Vec<u8>>,
     headers: Vec<(String, String)>,
     pub encoders: Encoders,
+    pub placement: Placement,
+    /// Keeps the warning of `placement` from being repeated.
+    placement_warning: Once,
     is_json: bool,
     /// True if the whole input is one line.
     is_whole_file: bool,
@@ -41,6 +49,8 @@ impl LineReader {
             null_marker: args.null_marker.clone().map(String::into_bytes),
             headers: args.header.clone(),
             encoders: Encoders::default(),
+            placement: Placement::default(),
+            placement_warning: Once::new(),
             is_json: args.from_json,
             is_whole_file: args.whole_file,
             keeps_partitions: !args.repartition && args.partition.is_none(),
@@ -55,7 +65,7 @@ impl LineReader {
     /// that has no line break.
     ///
     /// # Errors
-    /// A line lacks a required separator. `visit` has already been called for the earlier lines.
+    /// A line is too long, or lacks a required separator. `visit` has already been called for the earlier lines.
     pub fn read(&mut self, input: &[u8], mut visit: impl FnMut(u64, NewRecord<'_>)) -> Result<(), String> {
         if self.is_whole_file {
             return self.read_whole(input, visit);
@@ -69,16 +79,17 @@ impl LineReader {
             if follows_return && after.starts_with(b"\n") && line.is_empty() && self.partial.is_empty() {
                 continue;
             }
-            self.line += 1;
             if self.partial.is_empty() {
+                self.line += 1;
                 self.parse_into(line, &mut visit)?;
             } else {
-                let mut whole = std::mem::take(&mut self.partial);
-                whole.extend_from_slice(line);
+                self.extend_partial(line)?;
+                self.line += 1;
+                let whole = std::mem::take(&mut self.partial);
                 self.parse_into(&whole, &mut visit)?;
             }
         }
-        self.partial.extend_from_slice(rest);
+        self.extend_partial(rest)?;
         if input.is_empty() && !self.partial.is_empty() {
             self.line += 1;
             let line = std::mem::take(&mut self.partial);
@@ -92,22 +103,50 @@ impl LineReader {
         self.is_whole_file && !self.encoders.encodes_values()
     }
 
-    fn read_whole(&mut self, input: &[u8], mut visit: impl FnMut(u64, NewRecord<'_>)) -> Result<(), String> {
-        self.partial.extend_from_slice(input);
-        if self.partial.len() as u64 > crate::input::MAX_BYTES {
-            return Err(format!("the file is larger than {} MiB", crate::input::MAX_BYTES >> 20));
+    /// Adds to the line whose end has not been read yet. A wrong file may have no line breaks, and would fill the memory.
+    fn extend_partial(&mut self, more: &[u8]) -> Result<(), String> {
+        if (self.partial.len() + more.len()) as u64 > MAX_BYTES {
+            let what = if self.is_whole_file { "the file".to_owned() } else { format!("line {}", self.line + 1) };
+            return Err(format!("{what} is larger than {} MiB", MAX_BYTES >> 20));
         }
+        self.partial.extend_from_slice(more);
+        Ok(())
+    }
+
+    fn read_whole(&mut self, input: &[u8], mut visit: impl FnMut(u64, NewRecord<'_>)) -> Result<(), String> {
+        self.extend_partial(input)?;
         if !input.is_empty() || self.line > 0 {
             return Ok(());
         }
         self.line = 1;
-        self.encoders.encode(self.parse(&self.partial)?, None, |record| visit(self.line, record))
+        self.emit(self.parse(&self.partial)?, None, &mut visit)
+    }
+
+    /// Encodes a record, chooses its partition by the encoded key, and calls `visit` with the result.
+    fn emit(
+        &self,
+        record: NewRecord<'_>,
+        json: Option<(&JsonLine, &[u8])>,
+        visit: &mut impl FnMut(u64, NewRecord<'_>),
+    ) -> Result<(), String> {
+        let mut refusal = Ok(());
+        self.encoders.encode(record, json, |mut record| {
+            match self.placement.place(&mut record, self.partition_count) {
+                Ok(warning) => {
+                    if let Some(warning) = warning {
+                        self.placement_warning.call_once(|| note(format!("warning: {warning}")));
+                    }
+                    visit(self.line, record);
+                }
+                Err(reason) => refusal = Err(reason),
+            }
+        })?;
+        refusal
     }
 
     fn parse_into(&self, line: &[u8], visit: &mut impl FnMut(u64, NewRecord<'_>)) -> Result<(), String> {
         let mut visit = |record: NewRecord<'_>, json: Option<(&JsonLine, &[u8])>| {
-            let encoded = self.encoders.encode(record, json, |record| visit(self.line, record));
-            encoded.map_err(|error| format!("line {}: {error}", self.line))
+            self.emit(record, json, visit).map_err(|error| format!("line {}: {error}", self.line))
         };
         if !self.is_json {
             match self.parse(line) {
@@ -189,6 +228,8 @@ mod tests {
             null_marker: Some(b"NULL".to_vec()),
             headers: Vec::new(),
             encoders: Encoders::default(),
+            placement: Placement::default(),
+            placement_warning: Once::new(),
             is_json: false,
             is_whole_file: false,
             keeps_partitions: false,

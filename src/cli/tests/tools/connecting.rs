@@ -67,3 +67,19 @@ async fn the_logins_of_kafkas_clients_work() {
     shell.ok("ottla topic list --command-config token");
     shell.running.stop().await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn consume_obeys_the_isolation_level_of_the_file_unless_an_option_names_another() {
+    let shell = super::shell::Shell::start(&[]).await;
+    shell.ok("echo committed | ottla produce payments");
+    let options = tools::queries::Options { bootstrap_server: vec![shell.address()], ..Default::default() };
+    super::json::begin_transaction(&options).await;
+    shell.write("app", "isolation.level=read_committed\nfetch.min.bytes=1");
+    let last = "ottla consume payments --from -1 --max-messages 1 --command-config app";
+    assert_eq!(shell.ok(last), "committed\n");
+    assert_eq!(shell.ok(&format!("{last} --isolation-level read_uncommitted")), "open\n");
+    shell.write("app", "isolation.level=committed");
+    shell.fails(last, "app: isolation.level=committed is not supported");
+    shell.ok("ottla topic list --command-config app");
+    shell.running.stop().await.unwrap();
+}

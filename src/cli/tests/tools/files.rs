@@ -1,4 +1,4 @@
-//! Files as editors on Windows save them.
+//! Files as editors on Windows save them, and files that were named by mistake.
 
 use super::shell::Shell;
 
@@ -32,4 +32,19 @@ fn a_variable_from_a_file_has_no_mark_and_no_line_end() {
     let file = r"exec < <(printf '\xef\xbb\xbfan id \r\n'); KAFKA_CLUSTER_ID_FILE=-";
     let script = format!("{file}\n{resolve}\nprintenv KAFKA_CLUSTER_ID");
     assert_eq!(std::process::Command::new("bash").args(["-c", &script]).output().unwrap().stdout, b"an id\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_huge_file_is_refused_without_reading_all_of_it() {
+    let shell = Shell::start(&[]).await;
+    for line in ["check-config", "serve -c", "format -t random -c", "topic list --command-config"] {
+        shell.fails(&format!("ottla {line} /dev/zero"), "/dev/zero: the file is larger than 8 MiB");
+    }
+    shell.fails("ottla metadata verify /dev/zero", "it is not a file of `ottla metadata`");
+    shell.fails("ottla metadata verify - < /dev/zero", "it is not a file of `ottla metadata`");
+    shell.fails("ottla user set alice < /dev/zero", "the password is longer than 64 KiB");
+    let (code, said) = shell.run("echo first | cat - /dev/zero | ottla produce t");
+    let expected = "t: 1 record written\nnot written: everything from line 2 on\nerror: line 2 is larger than 100 MiB";
+    assert!(code == 2 && said.starts_with(expected), "{said}");
+    shell.running.stop().await.unwrap();
 }

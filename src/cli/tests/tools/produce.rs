@@ -55,3 +55,48 @@ async fn records_that_fit_are_written_even_if_the_client_may_not_see_the_limit()
     assert_eq!(shell.ok("ottla consume t --from earliest --until end"), shell.ok("seq 1000"));
     shell.running.stop().await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tombstone_is_refused_if_it_may_miss_its_key() {
+    let shell = Shell::start(&[]).await;
+    shell.ok("ottla topic create java rdkafka -p 3 --config cleanup.policy=compact && ottla topic create plain -p 3");
+    let write = "seq -f '%g:value' 20 | ottla produce -k :";
+    let erase = "seq -f '%g:NULL' 20 | ottla produce -k : --null-marker NULL";
+    shell.ok(&format!("{write} java && {write} rdkafka --partitioner crc32 && {write} plain --partitioner crc32"));
+    for topic in ["java", "plain"] {
+        assert_eq!(shell.ok(&format!("{erase} {topic}")), format!("{topic}: 20 records written\n"));
+    }
+
+    let (code, said) = shell.run(&format!("{erase} rdkafka"));
+    assert!(code == 2 && said.contains("0 records written") && said.contains("they fit --partitioner crc32"), "{said}");
+    shell.fails(r#"echo '{"key": "1", "value": null}' | ottla produce rdkafka --from-json"#, "may miss its key");
+    shell.write("custom", "partitioner.class=com.example.ByRegion");
+    shell.fails(&format!("{erase} rdkafka --command-config custom"), "partitioner.class=com.example.ByRegion is not");
+    shell.write("kcat", "partitioner=consistent_random");
+    assert_eq!(shell.ok(&format!("{erase} rdkafka --command-config kcat")), "rdkafka: 20 records written\n");
+    let places = shell.ok(r"ottla consume rdkafka --from earliest --until end -f '%p %k\n' | sort -u");
+    assert_eq!(places.lines().count(), 20, "each key should be in one partition: {places}");
+
+    assert!(!shell.ok(&format!("{erase} rdkafka --partition 0")).contains("warning"));
+    for line in [format!("{erase} rdkafka --partitioner murmur2"), format!("{write} rdkafka")] {
+        assert_eq!(shell.ok(&line).matches("of 20 sampled keys are not in the partitions").count(), 1, "{line}");
+    }
+    shell.fails(&format!("{erase} rdkafka"), "no --partitioner fits them all");
+    shell.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_that_may_not_read_the_keys_must_name_the_partitioner_of_its_tombstones() {
+    let shell = Shell::start(&[
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("allow.everyone.if.no.acl.found", "true"),
+    ])
+    .await;
+    let acls = "acls: [{principal: User:ANONYMOUS, topic: t, allow: [Write]}]";
+    shell.write("t.yaml", &format!("topics: [{{name: t, partitions: 2}}]\n{acls}"));
+    shell.ok("ottla apply t.yaml");
+    assert_eq!(shell.ok("echo a:1 | ottla produce t -k :"), "t: 1 record written\n");
+    shell.fails("echo a:NULL | ottla produce t -k : --null-marker NULL", "you may not read the topic");
+    shell.ok("echo a:NULL | ottla produce t -k : --null-marker NULL --partitioner murmur2");
+    shell.running.stop().await.unwrap();
+}

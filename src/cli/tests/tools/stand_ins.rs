@@ -191,6 +191,18 @@ fn the_console_clients_write_and_read() {
             ("kafka-consumer-groups $B --list", Ok("g\n")),
             ("kafka-consumer-groups $B --group g --reset-offsets --all-topics --to-earliest", Ok("")),
             (lag, Ok("t 1\n")),
+            (
+                "echo enable.auto.commit=false >> c; kafka-console-consumer $B --topic t --consumer.config c --max-messages 1",
+                Ok("3\n"),
+            ),
+            ("ottla consume t -b $A --group g --command-config c --max-messages 1", Ok("3\n")),
+            (lag, Ok("t 1\n")),
+            ("ottla consume t -b $A --share s --command-config c", Err("enable.auto.commit=false is not supported")),
+            (
+                "echo auto.offset.reset=smallest > e; ottla consume t -b $A -g h --command-config e --max-messages 1",
+                Ok("1\n"),
+            ),
+            ("echo auto.offset.reset=none > e; ottla consume t -b $A -g h --command-config e", Err("with --from")),
             ("kafka-consumer-groups $B --group g --reset-offsets --topic t --shift-by -2 --execute", Ok("")),
             (lag, Ok("t 3\n")),
             ("kafka-consumer-groups $B --group g --delete --topic t", Err("--topic")),

@@ -56,6 +56,8 @@ pub struct GroupConsumer {
     positions: BTreeMap<TopicPartition, i64>,
     committed: BTreeMap<TopicPartition, i64>,
     committed_at: Instant,
+    /// `enable.auto.commit`.
+    is_auto_commit: bool,
 }
 
 impl GroupConsumer {
@@ -82,7 +84,13 @@ impl GroupConsumer {
             positions: BTreeMap::new(),
             committed: BTreeMap::new(),
             committed_at: monotonic(),
+            is_auto_commit: true,
         }
+    }
+
+    /// Sets `enable.auto.commit`. If it is false, the consumer never changes the group's offsets, not even when it leaves.
+    pub fn set_auto_commit(&mut self, is_enabled: bool) {
+        self.is_auto_commit = is_enabled;
     }
 
     /// Delivers records until `remaining` of them are delivered or the sink is closed. Cancel safe: a record counts as
@@ -169,7 +177,7 @@ impl GroupConsumer {
     }
 
     async fn commit(&mut self) -> Result<(), ClientError> {
-        if self.committed != self.positions {
+        if self.is_auto_commit && self.committed != self.positions {
             self.member.commit(self.term, self.positions.clone()).await?;
             self.committed.clone_from(&self.positions);
         }
