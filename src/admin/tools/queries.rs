@@ -41,7 +41,7 @@ pub use crate::partition::state::{
 };
 pub use crate::previewed::Previewed;
 pub use crate::produce::partitioner::Partitioner;
-pub use crate::produce::placement::place;
+pub use crate::produce::placement::{WrittenRecord, produce};
 pub use crate::report::{Report, write_stdout};
 pub use crate::rule::{ListedRule, rules};
 pub use crate::schema::client::RegistryClient;
@@ -62,5 +62,5 @@ pub use crate::txn::producers::Producer;
 pub use crate::units::{config_value, parse_size, plain_number, quota_value};
 pub use client::cluster::{Address, Cluster, CoordinatorType, Dialer, Missing, MissingList};
 pub use client::consumer::Position;
-pub use client::producer::{NewRecord, produce};
+pub use client::producer::NewRecord;
 pub use wire::own_fields::{CONSOLE_CLIENT_ID, RecentRefusal};

@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use model::batch::Header;
-use tools::queries::{self, Cluster, NewRecord, Previewed, Side, ToolError};
+use tools::queries::{self, Cluster, NewRecord, Partitioner, Previewed, Side, ToolError, WrittenRecord};
 use web::{Request, StatusCode};
 
 use super::confirmation::{self, Decision, Identity, Permit, Receipt, Submission};
@@ -16,6 +16,13 @@ use crate::visit::Visit;
 
 const TITLE: &str = "Produce a record";
 const PARTITION: Field = Field::new("partition", "Partition", "by key");
+/// The values and titles of the field `partitioner`. Without a value, a tombstone that may miss its key is refused.
+const PARTITIONERS: [(&str, &str); 4] = [
+    ("", "default (murmur2)"),
+    ("murmur2", "murmur2 (Java)"),
+    ("crc32", "crc32 (librdkafka)"),
+    ("fnv1a", "fnv1a (Sarama)"),
+];
 
 pub async fn page(visit: &mut Visit<'_>, submission: Submission) -> Result<View, Failure> {
     let (request, topic) = (visit.request, visit.required("topic")?);
@@ -37,6 +44,7 @@ pub async fn page(visit: &mut Visit<'_>, submission: Submission) -> Result<View,
                     (forms::field(request, "key", "Key", "none"))
                     (PARTITION.render(request))
                 }
+                (forms::choice(request, "partitioner", "Partitioner", &PARTITIONERS))
                 (forms::lines(request, "value", "Value", "", 8))
                 (schema_fields)
                 (forms::checkbox(request, "tombstone", "Send a tombstone instead"))
@@ -50,11 +58,15 @@ pub async fn page(visit: &mut Visit<'_>, submission: Submission) -> Result<View,
 }
 
 /// Returns the receipt for a record that was written to `topic` at a partition and offset, or could not be written.
-pub fn receipt(title: &str, topic: &str, written: Result<(i32, i64), ToolError>) -> Receipt {
+pub fn receipt(title: &str, topic: &str, written: Result<WrittenRecord, ToolError>) -> Receipt {
     let (status, content) = match written {
-        Ok((partition, offset)) => {
+        Ok(WrittenRecord { partition, offset, warning }) => {
             let place = Place { topic, partition, offset };
-            (StatusCode::OK, layout::notice(Tone::Good, html! { "Written to " (place) "." }))
+            let notices = html! {
+                (layout::notice(Tone::Good, html! { "Written to " (place) "." }))
+                @if let Some(warning) = warning { (layout::notice(Tone::Warn, html! { (warning) })) }
+            };
+            (StatusCode::OK, notices)
         }
         Err(error) => (failure::status(&error), outcome::error(&error)),
     };
@@ -89,9 +101,13 @@ async fn write(
     topic: &str,
     key: Option<Vec<u8>>,
     value: Option<Vec<u8>>,
-) -> Result<(i32, i64), ToolError> {
+) -> Result<WrittenRecord, ToolError> {
     let invalid = |text: &str, what: &str| ToolError::Usage(format!("{text:?} is not {what}"));
     let partition = PARTITION.number(request).map_err(ToolError::Usage)?;
+    let partitioner = match request.parameter("partitioner") {
+        Some(name) => Some(Partitioner::named(name).ok_or_else(|| invalid(name, "a partitioner"))?),
+        None => None,
+    };
     let lines = request.parameter("headers").unwrap_or_default().lines().filter(|line| !line.is_empty());
     let headers = lines.map(|line| {
         let (name, value) = line.split_once('=').ok_or_else(|| invalid(line, "a header such as name=value"))?;
@@ -104,5 +120,5 @@ async fn write(
         headers: headers.collect::<Result<_, ToolError>>()?,
         timestamp: None,
     };
-    Ok(queries::produce(&mut cluster, topic, &record).await?)
+    queries::produce(&mut cluster, topic, record, partitioner).await
 }

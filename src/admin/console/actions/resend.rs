@@ -166,8 +166,8 @@ async fn write(
             headers: found.headers.iter().map(FoundHeader::borrowed).collect(),
             timestamp: None,
         };
-        let written = queries::produce(&mut cluster, &topic, &record).await;
-        produce::receipt(TITLE, &topic, written.map_err(ToolError::from))
+        let written = queries::produce(&mut cluster, &topic, record, None).await;
+        produce::receipt(TITLE, &topic, written)
     };
     permit.carry_out(visit, change).await
 }

@@ -61,6 +61,18 @@ async fn the_tail_has_only_what_was_produced_since() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_tombstone_needs_the_partitioner_that_has_written_its_key() {
+    let (_dir, running, console) = start(&[("num.partitions", "7"), ("log.cleanup.policy", "compact")]).await;
+    tools::queries::run(connect(&console).await, &["topic", "create", "customers"].map(str::to_owned)).await.unwrap();
+    let record = [("topic", "customers"), ("key", "foobar"), ("partitioner", "crc32"), ("tombstone", "on")];
+    assert!(send(&console, "/produce", &record[..3]).await.contains("partition 6, offset 0"));
+    let (status, page) = get(&console, form("/produce", &[record[0], record[1], record[3]])).await;
+    assert!(status == 400 && page.contains("may miss its key"), "{page}");
+    assert!(send(&console, "/produce", &record).await.contains("partition 6, offset 1"));
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn records_of_open_and_aborted_transactions_are_marked_and_not_exported() {
     let (_dir, running, console) = start(&[("transaction.state.log.num.partitions", "1")]).await;
     begin_transaction(&mut connect(&console).await).await;

@@ -83,23 +83,35 @@ impl Placement {
     }
 }
 
-/// Sets the partition of a single record, as [`Placement::place`] does. Returns its warning.
+/// A single record that was written.
+#[derive(Debug)]
+pub struct WrittenRecord {
+    /// Its partition.
+    pub partition: i32,
+    /// Its offset.
+    pub offset: i64,
+    /// Why it may have missed the earlier records with its key.
+    pub warning: Option<String>,
+}
+
+/// Writes a single record to the partition that [`Placement::place`] chooses.
 ///
 /// # Errors
-/// The topic does not exist, or the record is a tombstone that may miss its key.
-pub async fn place(
+/// The record is a tombstone that may miss its key, or cannot be written.
+pub async fn produce(
     cluster: &mut Cluster,
     topic: &str,
-    record: &mut NewRecord<'_>,
+    mut record: NewRecord<'_>,
     named: Option<Partitioner>,
-) -> Result<Option<String>, ToolError> {
-    if record.key.is_none() || record.partition.is_some() {
-        return Ok(None);
+) -> Result<WrittenRecord, ToolError> {
+    let mut warning = None;
+    if record.key.is_some() && record.partition.is_none() {
+        let partition_count = topic_outline(cluster, topic).await?.topic.partitions.len();
+        let placement = Placement::examine(cluster, topic, named).await;
+        warning = placement.place(&mut record, partition_count).map_err(ToolError::Usage)?.map(str::to_owned);
     }
-    let partition_count = topic_outline(cluster, topic).await?.topic.partitions.len();
-    let placement = Placement::examine(cluster, topic, named).await;
-    let warning = placement.place(record, partition_count).map_err(ToolError::Usage)?;
-    Ok(warning.map(str::to_owned))
+    let (partition, offset) = client::producer::produce(cluster, topic, &record).await?;
+    Ok(WrittenRecord { partition, offset, warning })
 }
 
 /// Counts the keys of a sample, and how many of them each partitioner would put into another partition.
