@@ -9,6 +9,7 @@ mod accumulator;
 mod one;
 mod partitioner;
 mod sender;
+mod whole_batch;
 
 use model::Timestamp;
 use model::batch::Header;
@@ -17,6 +18,7 @@ pub use accumulator::Accumulator;
 pub use one::produce;
 pub use partitioner::partition_for_key;
 pub use sender::{Delivery, Input, Sender, Written};
+pub use whole_batch::WholeBatch;
 
 /// A record to write.
 #[derive(Debug, PartialEq, Eq)]

@@ -91,6 +91,32 @@ impl Fetched {
     }
 }
 
+impl Fetched {
+    /// Returns the batches that may have records in `range`, without transaction markers and aborted transactions.
+    ///
+    /// # Errors
+    /// A batch has a wrong header or checksum.
+    pub fn batches(&self) -> Result<Vec<Batch<'_>>, ClientError> {
+        let mut aborted = AbortedTransactions::new(self.aborted.clone());
+        let mut batches = Vec::new();
+        for batch in Batches::new(&self.records) {
+            let batch = match batch {
+                Err(BatchError::Truncated) => break,
+                batch => batch.map_err(|error| damaged(&self.partition, error))?,
+            };
+            if batch.base_offset().0 >= self.range.end {
+                break;
+            }
+            // Check first: a damaged flag could make a batch look as if it were aborted, or a marker.
+            batch.check_crc().map_err(|error| damaged(&self.partition, error))?;
+            if !aborted.contains(&batch) && !batch.is_control() && batch.next_offset().0 > self.range.start {
+                batches.push(batch);
+            }
+        }
+        Ok(batches)
+    }
+}
+
 /// Returns the error for corrupt records.
 pub fn damaged(partition: &TopicPartition, error: BatchError) -> ClientError {
     ClientError::Connection(format!("partition {partition}: {error}"))

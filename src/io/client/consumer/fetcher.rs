@@ -164,17 +164,28 @@ impl Fetcher {
     /// # Errors
     /// The client is not authorized, records are corrupt, or the fetches of a partition have failed for two minutes.
     pub async fn next(&mut self, mut visit: impl FnMut(ConsumedRecord<'_>)) -> Result<Progress, ClientError> {
+        for fetched in self.next_response().await?.unwrap_or_default() {
+            self.aborted_records += fetched.visit(&mut visit)?;
+        }
+        Ok(if self.partitions.is_empty() { Progress::Ended } else { Progress::Continues })
+    }
+
+    /// Waits for the next response and returns its batches. Returns `None` once all partitions have ended.
+    ///
+    /// # Errors
+    /// As for [`Fetcher::next`].
+    pub async fn next_response(&mut self) -> Result<Option<Vec<Fetched>>, ClientError> {
         if self.partitions.is_empty() {
-            return Ok(Progress::Ended);
+            return Ok(None);
         }
         self.send().await?;
         if self.partitions.is_empty() {
-            return Ok(Progress::Ended);
+            return Ok(None);
         }
         let Some(event) = self.tasks.join_next().await else {
             // No request could be sent, because no partition has a leader. Back off.
             host::task::sleep(RETRY_INTERVAL).await;
-            return Ok(Progress::Continues);
+            return Ok(Some(Vec::new()));
         };
         let Event(leader, response) = event.map_err(|error| ClientError::Connection(error.to_string()))?;
         self.busy.remove(&leader);
@@ -190,10 +201,7 @@ impl Fetcher {
         };
         // Prefetch, so that the leader reads the next records while these are visited.
         self.send().await?;
-        for fetched in fetched {
-            self.aborted_records += fetched.visit(&mut visit)?;
-        }
-        Ok(if self.partitions.is_empty() { Progress::Ended } else { Progress::Continues })
+        Ok(Some(fetched))
     }
 
     /// Sends a fetch to each leader that has none in flight.

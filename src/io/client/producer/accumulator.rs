@@ -55,6 +55,7 @@ impl ReadyBatch {
     /// Moves the records from index `at` on to a new batch. All keep their sequence numbers.
     fn split_off(&mut self, at: usize, settings: BatchSettings) -> Result<Self, BatchError> {
         let batch = Batch::first(&self.bytes)?;
+        let settings = BatchSettings { compression: batch.compression()?, ..settings };
         let mut parts = [0, at as i32].map(|skipped| {
             let base_sequence = match settings.producer_id.is_some() {
                 true => Sequence(batch.base_sequence().0.wrapping_add(skipped) & i32::MAX),
@@ -162,6 +163,26 @@ impl Accumulator {
             self.oversized.push_back(number);
         }
         Ok(())
+    }
+
+    /// Adds a finished batch, whose records get the numbers after `last_number`. Returns the number of its last record.
+    ///
+    /// # Errors
+    /// The batch is malformed, or the topic lacks its partition.
+    pub(super) fn append_whole(&mut self, last_number: u64, whole: &super::WholeBatch) -> Result<u64, BatchError> {
+        let batch = Batch::first(&whole.bytes)?;
+        let at = usize::try_from(whole.partition).unwrap_or(usize::MAX);
+        let partition = self.partitions.get_mut(at).ok_or(BatchError::Records("the topic lacks their partition"))?;
+        partition.close()?;
+        let settings = BatchSettings { base_sequence: partition.sequence(self.settings), ..self.settings };
+        let end = last_number + u64::from(batch.count().unsigned_abs());
+        partition.ready.push_back(ReadyBatch {
+            bytes: super::whole_batch::adopted(&batch, settings)?,
+            numbers: Vec::from_iter(last_number + 1..=end),
+            may_be_written: false,
+        });
+        partition.count_sequences(batch.count());
+        Ok(end)
     }
 
     /// Returns the partition for all records, if any.
@@ -294,10 +315,14 @@ impl Partition {
                 numbers: std::mem::take(&mut self.numbers),
                 may_be_written: false,
             });
-            // Clear the sign bit, so that sequence numbers wrap from 2^31-1 to 0.
-            self.next_sequence = self.next_sequence.wrapping_add(count) & i32::MAX;
+            self.count_sequences(count);
         }
         Ok(())
+    }
+
+    fn count_sequences(&mut self, records: i32) {
+        // Clear the sign bit, so that sequence numbers wrap from 2^31-1 to 0.
+        self.next_sequence = self.next_sequence.wrapping_add(records) & i32::MAX;
     }
 
     fn buffered(&self) -> usize {

@@ -69,6 +69,11 @@ pub trait Input: Send + 'static {
     /// A record is invalid. `visit` has already been called for the earlier ones.
     fn drain(&mut self, partition_count: usize, visit: impl FnMut(u64, NewRecord<'_>)) -> Result<bool, Self::Error>;
 
+    /// Returns the finished batches that [`Input::fill`] has read. They follow the records of [`Input::drain`].
+    fn take_batches(&mut self) -> Vec<super::WholeBatch> {
+        Vec::new()
+    }
+
     /// Tells the user why records have been waiting for some seconds.
     fn note_wait(reason: &ClientError);
 }
@@ -124,6 +129,8 @@ pub struct Sender<I> {
     is_retry_scheduled: bool,
     last_noted_wait: Option<Instant>,
     written: BTreeMap<i32, Written>,
+    /// Is called for each acknowledged batch.
+    on_written: Box<dyn FnMut(Written) + Send>,
     last_read: u64,
     /// The first record that a leader has refused, with the reason. The records before it are still sent.
     refusal: Option<(ClientError, u64)>,
@@ -180,10 +187,16 @@ impl<I: Input> Sender<I> {
             is_retry_scheduled: false,
             last_noted_wait: None,
             written: BTreeMap::new(),
+            on_written: Box::new(drop),
             last_read: 0,
             refusal: None,
             fatal: None,
         })
+    }
+
+    /// Calls `on_written` for each batch that is acknowledged. The batches of a partition come in order.
+    pub fn on_written(self, on_written: impl FnMut(Written) + Send + 'static) -> Self {
+        Self { on_written: Box::new(on_written), ..self }
     }
 
     /// Sends the records of the input. Stops early at the first record that is invalid or refused, when delivery times
@@ -275,6 +288,15 @@ impl<I: Input> Sender<I> {
                 Err(error) => self.fatal = Some(ClientError::Invalid(error.to_string())),
             }
         })?;
+        for batch in input.take_batches() {
+            if self.has_failed() {
+                break;
+            }
+            match self.accumulator.append_whole(self.last_read, &batch) {
+                Ok(last_number) => self.last_read = last_number,
+                Err(error) => self.fatal = Some(ClientError::Invalid(error.to_string())),
+            }
+        }
         Ok(has_more.then_some(input))
     }
 
@@ -377,6 +399,7 @@ impl<I: Input> Sender<I> {
                     self.accumulator.acknowledge(&batch);
                     let max_timestamp = Batch::first(&batch.bytes).map_or(Timestamp::NONE, |it| it.max_timestamp());
                     let first = Written { partition, records: 0, first_offset, max_timestamp };
+                    (self.on_written)(Written { records: batch.numbers.len() as u64, ..first });
                     let written = self.written.entry(partition).or_insert(first);
                     written.records += batch.numbers.len() as u64;
                     written.max_timestamp = written.max_timestamp.max(max_timestamp);
