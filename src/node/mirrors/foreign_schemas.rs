@@ -67,6 +67,7 @@ impl Mirror {
                 ),
             };
         }
+        text += ". To copy a topic once, with its schemas, use `ottla topic copy`";
         Err(ClientError::Invalid(text))
     }
 }

@@ -121,6 +121,7 @@ async fn a_mirror_that_leaves_the_schemas_behind_is_refused_where_a_registry_run
     here.ok(&register(&["b"]));
     let (code, said) = here.run(&create("m"));
     assert!(code != 0 && said.contains("--without-schemas") && !said.contains("--topics"), "{said}");
+    assert!(said.contains("`ottla topic copy`"), "{said}");
     here.ok(&format!("{} --topics t --without-schemas", create("m")));
     assert!(here.ok("ottla mirror describe m --wait").contains("--without-schemas"));
 }
