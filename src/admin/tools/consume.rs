@@ -10,7 +10,7 @@ mod decoder;
 pub mod filter;
 pub mod format;
 mod group;
-mod position;
+pub mod position;
 mod printer;
 pub mod search;
 pub mod sides;

@@ -111,10 +111,13 @@ const COMMANDS: &[(&str, Generate)] = &[
     ("token list", schema::<token::TokenList>),
     ("token renew", schema::<token::Expiry>),
     ("topic alter", schema::<Changes>),
+    ("topic backup", schema::<crate::copy::outcome::Transfer>),
+    ("topic copy", schema::<crate::copy::outcome::Transfer>),
     ("topic create", schema::<Changes>),
     ("topic delete", schema::<Changes>),
     ("topic describe", schema::<topic::describe::DescribedTopics>),
     ("topic list", schema::<topic::list::TopicList>),
+    ("topic restore", schema::<crate::copy::outcome::Transfer>),
     ("topic trim", schema::<Changes>),
     ("txn abort", schema::<Changes>),
     ("txn blocking", schema::<txn::blocking::BlockingTransactions>),
@@ -171,6 +174,7 @@ fn the_documented_schemas_are_up_to_date() {
         "Produced",
         "ProfileList",
         "Promotion",
+        "Transfer",
     ] {
         definitions.get_mut(name).unwrap()["properties"]["error"] = ended_by.clone();
     }

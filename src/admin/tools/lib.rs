@@ -23,6 +23,7 @@ mod configs;
 mod connect;
 mod consequences;
 mod consume;
+mod copy;
 mod error;
 mod escapes;
 mod group;
@@ -81,8 +82,8 @@ pub use system_properties::SystemProperties;
 /// The tools.
 #[derive(Debug, clap::Subcommand)]
 pub enum Tool {
-    /// Lists, describes, creates, alters and deletes topics.
-    Topic(WithOptions<topic::Command>),
+    /// Lists, describes, creates, alters, copies, backs up, restores and deletes topics.
+    Topic(WithOptions<copy::Command>),
     /// Lists, describes and deletes groups, and changes their committed offsets.
     Group(WithOptions<group::Command>),
     /// Writes lines to a topic, as records.

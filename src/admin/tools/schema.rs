@@ -9,6 +9,7 @@ mod import;
 pub mod list;
 pub mod register;
 mod settings;
+pub mod transfer;
 pub mod version;
 
 use ::client::cluster::DEFAULT_TIMEOUT;

@@ -155,7 +155,7 @@ async fn create(cluster: &mut Cluster, args: &CreateArgs) -> Result<Report, Tool
 
 /// Works like [`create_all`], but asks again for the topics that the cluster puts off, until the timeout. A new cluster
 /// does that while it waits for its brokers.
-async fn create_patiently(
+pub(crate) async fn create_patiently(
     cluster: &mut Cluster,
     mut topics: Vec<CreatableTopic>,
     is_dry_run: bool,

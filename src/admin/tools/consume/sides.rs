@@ -32,7 +32,7 @@ impl Side {
         }
     }
 
-    pub(super) fn stored<'a>(self, record: &Record<'a>) -> Option<Stored<'a>> {
+    pub(crate) fn stored<'a>(self, record: &Record<'a>) -> Option<Stored<'a>> {
         let header = record.headers.iter().filter(|header| header.key == self.schema_header()).last();
         Some(Stored { bytes: self.of(record)?, header: header.and_then(|header| header.value) })
     }

@@ -32,6 +32,9 @@ produce orders --file {dir}/records --key-separator : --partition 0
 consume orders --from-beginning --until latest
 consume orders --from-beginning --group readers --max-messages 1
 topic describe orders
+topic copy orders copied --all-groups --dry-run
+topic backup orders --to {dir}/backup
+topic restore {dir}/backup --as restored
 topic alter orders absent --partitions 3
 topic delete payments absent --dry-run
 topic trim orders:0 --to-offset 1

@@ -8,6 +8,7 @@ mod changes;
 mod commands;
 mod connecting;
 mod consequences;
+mod copies;
 mod default_copies;
 mod directories;
 mod dropped;

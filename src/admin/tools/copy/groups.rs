@@ -1,0 +1,162 @@
+//! Reads the offsets of groups in the source, and sets their translations in the target.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use client::cluster::Cluster;
+use client::consumer::offsets;
+use model::acl::AclOperation;
+use model::{ErrorCode, TopicPartition};
+
+use super::ledger::Ledger;
+use super::manifest::GroupOffsets;
+use super::target::Target;
+use crate::error::ToolError;
+use crate::group::list::{self, ListedGroup};
+use crate::group::share;
+use crate::report::first_few;
+use crate::{completion, rights};
+
+/// The options that select groups.
+#[derive(Debug, clap::Args)]
+pub struct GroupArgs {
+    /// Lets this group go on in the target with the record that it would have read next; may be repeated.
+    ///
+    /// The group must have no members in the target's cluster.
+    #[arg(long, value_name = "GROUP", add = completion::groups())]
+    group: Vec<String>,
+    /// Works like --group, for all groups that have offsets in the source.
+    #[arg(long, conflicts_with = "group")]
+    all_groups: bool,
+}
+
+impl GroupArgs {
+    pub const ALL: Self = Self { group: Vec::new(), all_groups: true };
+
+    pub fn select(&self, mut groups: Vec<GroupOffsets>) -> Vec<GroupOffsets> {
+        groups.retain(|group| self.all_groups || self.group.contains(&group.name));
+        groups
+    }
+
+    /// Fails if a group that the user has named is not among `found`.
+    pub fn check_found<'a>(&self, found: impl Iterator<Item = &'a GroupOffsets> + Clone) -> Result<(), ToolError> {
+        match self.group.iter().find(|name| !found.clone().any(|group| group.name == **name)) {
+            Some(name) => {
+                Err(ToolError::kafka(ErrorCode::GroupIdNotFound, format!("group {name} has no offsets in the source")))
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+/// A group with its offsets in all topics.
+pub type Committed = (ListedGroup, BTreeMap<TopicPartition, i64>);
+
+/// Reads the offsets of the selected groups.
+pub async fn read(
+    cluster: &mut Cluster,
+    args: &GroupArgs,
+    warnings: &mut Vec<String>,
+) -> Result<Vec<Committed>, ToolError> {
+    let mut groups = if args.all_groups { list::groups(cluster).await? } else { Vec::new() };
+    for name in BTreeSet::from_iter(&args.group) {
+        groups.extend(list::find(cluster, name).await?);
+    }
+    // Ask each coordinator once for all its groups, because a cluster may have thousands.
+    let committing = Vec::from_iter(groups.iter().filter(|group| !group.is_share()));
+    let mut committed = crate::group::offsets::committed(cluster, &committing).await;
+    let mut all = Vec::new();
+    let mut denied = Vec::new();
+    for group in groups {
+        let offsets = match committed.remove(&group.name) {
+            Some(offsets) => offsets.map_err(ToolError::from),
+            None => offsets_of(cluster, &group).await,
+        };
+        match offsets {
+            Ok(offsets) => all.push((group, offsets)),
+            Err(error) if args.all_groups && error.is(ErrorCode::GroupAuthorizationFailed) => denied.push(group.name),
+            // The group was deleted after it was listed.
+            Err(error) if error.is(ErrorCode::GroupIdNotFound) => {}
+            Err(error) => return Err(error.context(format!("group {}", group.name))),
+        }
+    }
+    if !denied.is_empty() {
+        warnings.push(format!("these groups are left out, because no ACL allows Describe: {}", first_few(denied)));
+    }
+    Ok(all)
+}
+
+async fn offsets_of(cluster: &mut Cluster, group: &ListedGroup) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
+    if group.is_share() {
+        return share::start_offsets(cluster, group).await;
+    }
+    Ok(offsets::committed(cluster, &group.name).await?)
+}
+
+/// Returns the groups that have offsets in `partitions`, which all belong to one topic.
+pub fn in_partitions(all: &[Committed], partitions: &BTreeSet<TopicPartition>) -> Vec<GroupOffsets> {
+    let mut groups = Vec::new();
+    for (group, offsets) in all {
+        let offsets = offsets.iter().filter(|(partition, offset)| partitions.contains(*partition) && **offset >= 0);
+        let offsets = Vec::from_iter(offsets.map(|(partition, offset)| (partition.partition.0, *offset)));
+        if !offsets.is_empty() {
+            groups.push(GroupOffsets { name: group.name.clone(), is_share: group.is_share(), offsets });
+        }
+    }
+    groups
+}
+
+/// Checks that the offsets of a group can be set in the target, and that the group would skip no record there.
+pub async fn check(cluster: &mut Cluster, group: &GroupOffsets, target: &Target) -> Result<(), ToolError> {
+    let name = &group.name;
+    let Some(found) = list::find(cluster, name).await? else { return Ok(()) };
+    found.require_empty()?;
+    if found.is_share() != group.is_share {
+        return Err(ToolError::Usage(format!("group {name} is a {} group in the target only", found.r#type)));
+    }
+    rights::on_group(&found, AclOperation::Read)?;
+    let committed = offsets_of(cluster, &found).await?;
+    for (index, _) in &group.offsets {
+        let partition = TopicPartition::new(target.name.as_str(), *index);
+        let Some(existing) = target.offsets.get(index) else { continue };
+        if committed.get(&partition).is_some_and(|offset| *offset < existing.end) && !existing.is_empty() {
+            return Err(ToolError::Usage(format!(
+                "group {name} would skip the records of {partition} that it has not read yet: let it read them first"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Sets the translated offsets of a group.
+pub async fn set(
+    cluster: &mut Cluster,
+    group: &GroupOffsets,
+    target: &Target,
+    ledger: &Ledger,
+) -> Result<(), ToolError> {
+    let mut translated = BTreeMap::new();
+    for (index, offset) in &group.offsets {
+        let partition = TopicPartition::new(target.name.as_str(), *index);
+        let old_end = target.offsets.get(index).map_or(0, |existing| existing.end);
+        let Some(offset) = ledger.translate(*index, *offset, old_end) else {
+            return Err(ToolError::Connection(format!("the leader of {partition} has not told the records' offsets")));
+        };
+        translated.insert(partition, offset);
+    }
+    let results = match group.is_share {
+        true => share::seek(cluster, &group.name, &translated).await,
+        false => offsets::commit(cluster, &group.name, None, &translated).await,
+    };
+    let error = match results {
+        Ok(results) => results.into_values().find_map(Result::err),
+        Err(error) => Some(error),
+    };
+    let Some(error) = error.map(ToolError::from) else { return Ok(()) };
+    // The translation cannot be repeated without copying again, so hand it to the user.
+    let list = translated.iter().map(|(at, offset)| format!("{},{},{offset}", at.topic, at.partition));
+    let words = [group.name.clone(), Vec::from_iter(list).join(" ")].map(|word| crate::shell_word(&word));
+    let share = if group.is_share { " --share" } else { "" };
+    let seek =
+        crate::connect::command_line(cluster, &format!("group seek {}{share} --to-offsets {}", words[0], words[1]));
+    Err(error.context(format!("set the offsets of group {} with `{seek}`, because they were refused", group.name)))
+}
