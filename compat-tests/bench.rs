@@ -10,6 +10,7 @@ pub mod compaction;
 mod compressing;
 mod connections;
 pub mod contender;
+mod copies;
 mod crowd;
 mod encrypted;
 mod hung;

@@ -1,6 +1,7 @@
 //! `cargo x compat`: selects compatibility checks, starts the brokers that they need, and reports the results.
 
 mod applications;
+mod backups;
 mod clients;
 mod command_line;
 mod compaction;

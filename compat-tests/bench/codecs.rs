@@ -46,7 +46,7 @@ pub fn at_full_speed(node: &Running, plan: &Plan, sheet: &mut Sheet) -> Result<(
 }
 
 /// Returns a batch of JSON records that has about `bytes` once it is compressed, and its size without compression.
-fn json_batch(codec: Codec, bytes: usize) -> Result<(Vec<u8>, usize)> {
+pub(super) fn json_batch(codec: Codec, bytes: usize) -> Result<(Vec<u8>, usize)> {
     let timestamp = i64::try_from(stopwatch::now_ms())?;
     let record = |line: &str| NewRecord { timestamp, key: Vec::new(), value: Some(line.into()) };
     let records: Vec<NewRecord> = payloads().lines().map(record).collect();

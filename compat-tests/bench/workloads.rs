@@ -9,8 +9,8 @@ use super::plan::Plan;
 use super::sheet::Sheet;
 use super::three::Three;
 use super::{
-    aged, beside, cleaning, codecs, connections, crowd, encrypted, hung, idle, java_tools, large_host, load, mirror,
-    neighbours, replicated, share_groups, sizing, small_batches, stall, start, steady, sustained, throttled,
+    aged, beside, cleaning, codecs, connections, copies, crowd, encrypted, hung, idle, java_tools, large_host, load,
+    mirror, neighbours, replicated, share_groups, sizing, small_batches, stall, start, steady, sustained, throttled,
     transactions, wide,
 };
 
@@ -33,7 +33,7 @@ pub enum Brokers {
     Own(fn(&Path, &Plan, &[Contender], &mut Sheet) -> Result<()>),
 }
 
-pub static ALL: [Workload; 30] = [
+pub static ALL: [Workload; 31] = [
     Workload {
         name: "steady-plain",
         minutes: 7,
@@ -175,6 +175,14 @@ pub static ALL: [Workload; 30] = [
         about: "A node copies from a broker of Kafka. The column *Kafka* is a broker with MirrorMaker 2 of 4.3.1\n\
                 (two tasks, batches of 512 KiB), and has the CPU of both. The backlog builds up while the copying is\n\
                 paused. Lag is the time from sending a record to the source until a consumer of the copy has it.",
+    },
+    Workload {
+        name: "copy",
+        minutes: 4,
+        brokers: Brokers::Own(copies::rounds),
+        about: "A new node has JSON records in four partitions, in lz4 batches of 16 KiB. `ottla topic copy` and\n\
+                `kcat -C | kcat -P -z lz4` each copy them to another topic of that node, and `ottla topic backup` saves\n\
+                them. The column *Kafka* has the same tools with a broker of Kafka. It needs `kcat`.",
     },
     Workload {
         name: "stall",

@@ -46,6 +46,10 @@ pub fn entries() -> Vec<Entry> {
             run_page(&harness.folder(name)?, "docs/schema-registry.md")
         })
         .needs(&[Need::Manual]),
+        Entry::isolated("recipe of the manual records", |harness, name| {
+            run_page(&harness.folder(name)?, "docs/records.md")
+        })
+        .needs(&[Need::Manual]),
         Entry::isolated("recipe of the manual first application", |harness, name| {
             run_python_page(&harness.folder(name)?, "docs/first-application.md")
         })

@@ -56,7 +56,7 @@ pub fn entries(part: SystemPart, options: &Options) -> Result<Vec<Entry>> {
         SystemPart::Crashes => vec![faults::entries(faults::CRASHES)],
         SystemPart::Power => vec![faults::entries(faults::POWER_CUTS)],
         SystemPart::Hostile => vec![faults::entries(faults::HOSTILE), inflating::entries()],
-        SystemPart::Upgrades => vec![releases::entries()],
+        SystemPart::Upgrades => vec![releases::entries(), backups::entries()],
         SystemPart::Containers => vec![containers::entries(), vec![installation::with_the_chart()], manual::entries()],
         SystemPart::InstallCargo => vec![vec![installation::with_cargo()]],
         SystemPart::InstallPackages => vec![vec![installation::from_packages()]],
