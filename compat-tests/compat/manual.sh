@@ -84,6 +84,11 @@ on 4 everyday-tasks.decommission-a-broker.1
 everyday-tasks.elect-preferred-leaders.1
 everyday-tasks.reset-offsets.1
 everyday-tasks.set-quotas.1
+everyday-tasks.who-is-connected.1 | grep ' ottla '
+everyday-tasks.who-is-connected.2
+everyday-tasks.what-a-team-costs.1 | grep User:ANONYMOUS
+everyday-tasks.which-topics-nobody-uses.1 | grep '^payments '
+everyday-tasks.who-changed-a-setting.1 | grep 'complete since'
 after_tasks
 
 # The same with Kafka's tools.
