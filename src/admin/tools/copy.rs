@@ -118,7 +118,7 @@ async fn copy(options: &Options, args: &CopyArgs) -> Result<Report, ToolError> {
     let group_offsets = groups::read(source, &args.write.groups, &mut warnings).await?;
     outline.groups = args.write.groups.select(groups::in_partitions(&group_offsets, &partitions));
     args.write.groups.check_found(outline.groups.iter())?;
-    let snapshot = Snapshot::take(source, topic, &partitions, args.read.bounds()).await?;
+    let snapshot = Snapshot::take(source, topic, &partitions, args.read.bounds()?).await?;
     if let Some(cutoff) = target.expires_before_sooner_than(&outline)
         && snapshot.has_records_before(source, cutoff).await?
     {

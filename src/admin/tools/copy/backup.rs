@@ -67,7 +67,7 @@ pub async fn run(options: &Options, args: &BackupArgs) -> Result<Report, ToolErr
     let registry = RegistryClient::new(args.schemas.schema_registry.as_deref(), cluster);
     let mut transfer = Transfer::new(args.dry_run, Vec::new());
     let created_at_ms = host::clock::now().0;
-    let bounds = args.read.bounds();
+    let bounds = args.read.bounds()?;
 
     // Read the groups before any end is fixed. Otherwise a group could commit an offset beyond the end of the backup.
     let group_offsets = groups::read(cluster, &GroupArgs::ALL, &mut transfer.warnings).await?;

@@ -167,15 +167,16 @@ impl Job {
 fn incomplete(cluster: &Cluster, target: &Target, error: ToolError) -> ToolError {
     let name = &target.name;
     let advice = if target.has_records() {
-        "running this command again would append some records a second time".to_owned()
-    } else if target.is_new() {
+        let last = command_line(cluster, &format!("consume {name} --from -10 --until latest"));
         format!(
-            "delete it with `{}`, and run this command again",
-            command_line(cluster, &format!("topic delete {name}"))
+            "running this command again would repeat records, so find the last ones with `{last}`, and go on with --from"
         )
+    } else if target.is_new() {
+        let delete = command_line(cluster, &format!("topic delete {name}"));
+        format!("to start over, first delete it with `{delete}`")
     } else {
         let trim = command_line(cluster, &format!("topic trim {name} --all"));
-        format!("empty it with `{trim}`, and run this command again")
+        format!("to start over, first empty it with `{trim}`")
     };
     error.context(format!("{name} is incomplete; {advice}. The cause"))
 }

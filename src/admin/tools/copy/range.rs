@@ -8,6 +8,7 @@ use model::Timestamp;
 use model::batch::{Batch, BatchError, Record, for_each_record};
 
 use crate::consume::position;
+use crate::error::ToolError;
 use crate::units::parse_size;
 
 /// The maximum decompressed size of a batch.
@@ -39,14 +40,23 @@ fn rate(text: &str) -> Result<u64, String> {
 
 impl ReadArgs {
     /// Returns the range. A time such as `@2h` is counted from now.
-    pub fn bounds(&self) -> Bounds {
+    pub fn bounds(&self) -> Result<Bounds, ToolError> {
         let now = host::clock::now().0;
         let time = |position| match position {
             Position::Time(time) => Some(time),
             Position::Ago(ms) => Some((now - ms).max(0)),
             _ => None,
         };
-        Bounds { from: self.from, until: self.until, times: Times { from: time(self.from), until: time(self.until) } }
+        let times = Times { from: time(self.from), until: time(self.until) };
+        let is_empty = match (self.from, self.until, times) {
+            (Position::Offset(from), Position::Offset(until), _) => from >= until,
+            (_, _, Times { from: Some(from), until: Some(until) }) => from >= until,
+            _ => false,
+        };
+        if is_empty {
+            return Err(ToolError::Usage("--from must be before --until".to_owned()));
+        }
+        Ok(Bounds { from: self.from, until: self.until, times })
     }
 }
 

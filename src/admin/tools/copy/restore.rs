@@ -54,7 +54,7 @@ pub async fn run(options: &Options, args: &RestoreArgs) -> Result<Report, ToolEr
     args.write.groups.check_found(topics.iter().flat_map(|topic| &topic.outline.groups))?;
 
     let cluster = &mut connect(options).await?;
-    let bounds = args.read.bounds();
+    let bounds = args.read.bounds()?;
     let mut jobs = Vec::new();
     let mut warnings = Vec::new();
     for topic in &topics {

@@ -59,6 +59,7 @@ async fn a_range_of_time_goes_by_each_timestamp_and_large_batches_arrive_whole()
     shell.ok("ottla topic create t big -p 1 && ottla produce t --from-json < lines");
     shell.ok("ottla topic copy t u --from @1700000000010 --until @1700000000030");
     assert_eq!(shell.ok("ottla consume u --from earliest --until latest"), "10\n20\n");
+    shell.fails("ottla topic copy t v --from @1h --until @2h", "--from must be before --until");
     shell.fails("ottla topic copy t v --config retention.ms=1d", "`--config retention.ms=-1`");
 
     shell.ok("printf '%01000d\\n' $(seq 1500) > lines && ottla produce big < lines");
