@@ -107,7 +107,9 @@ def write() -> None:
         client = consumer(group)
         client.commit(offsets=[TopicPartition(TOPIC, *pair) for pair in enumerate(offsets)], asynchronous=False)
         client.close()
-        unread[group] = [[record for at, record in log if at >= offset] for log, offset in zip(logs, offsets, strict=True)]
+        unread[group] = [
+            [record for at, record in log if at >= offset] for log, offset in zip(logs, offsets, strict=True)
+        ]
     EXPECTED.write_text(json.dumps(unread))
 
 
