@@ -109,7 +109,8 @@ fn principals(busiest: &[PrincipalTraffic]) -> Markup {
         .text("Principal", name)
         .number("Connections", |it| Some(it.connections), format::number)
         .number("In", |it| Some(it.bytes_in), format::bytes)
-        .number("Out", |it| Some(it.bytes_out), format::bytes);
+        .number("Out", |it| Some(it.bytes_out), format::bytes)
+        .stacked();
     layout::card("Who has transferred the most since each broker started", table.all(busiest))
 }
 
