@@ -287,7 +287,8 @@ mod tests {
         let payload = payload(&Batch::first(&batch).unwrap(), 1_000).unwrap();
         let record = payload.records().next().unwrap().unwrap();
         let mut out = Vec::new();
-        let record = ConsumedRecord { topic: "orders", partition: 2, offset: 7, timestamp: 9, record };
+        let record =
+            ConsumedRecord { topic: "orders", partition: 2, offset: 7, timestamp: 9, is_transactional: false, record };
         match format {
             Some((format, style)) => format.write(record, &[None, None], style, &mut out),
             None => JsonRecord::consumed(&record).write(Decoders::default(), [None, None], &mut out),

@@ -128,6 +128,8 @@ pub struct FoundRecord {
     pub schema_headers: [Option<Bytes>; 2],
     /// The number of all its headers.
     pub header_count: usize,
+    /// True if the record was written in a transaction.
+    pub is_transactional: bool,
     /// Whether `read_committed` consumers get the record.
     pub outcome: Outcome,
 }
@@ -403,6 +405,7 @@ impl Search {
             headers: headers.collect(),
             schema_headers: Side::BOTH.map(|side| side.stored(&record.record)?.header.map(truncate)),
             header_count: record.record.headers.len(),
+            is_transactional: record.is_transactional,
             outcome: Outcome::Unknown,
         }
     }

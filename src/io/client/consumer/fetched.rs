@@ -25,6 +25,8 @@ pub struct ConsumedRecord<'a> {
     pub offset: i64,
     /// Milliseconds since the Unix epoch.
     pub timestamp: i64,
+    /// True if the record was written in a transaction.
+    pub is_transactional: bool,
     /// The key, the value and the headers.
     pub record: Record<'a>,
 }
@@ -80,7 +82,15 @@ impl Fetched {
                         TimestampType::LogAppendTime => batch.max_timestamp(),
                     };
                     let (topic, partition) = (partition.topic.as_str(), partition.partition.0);
-                    visit(ConsumedRecord { topic, partition, offset, timestamp: timestamp.0, record });
+                    let is_transactional = batch.is_transactional();
+                    visit(ConsumedRecord {
+                        topic,
+                        partition,
+                        offset,
+                        timestamp: timestamp.0,
+                        is_transactional,
+                        record,
+                    });
                 }
                 Ok::<(), BatchError>(())
             };

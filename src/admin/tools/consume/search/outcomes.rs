@@ -93,10 +93,27 @@ fn mark_fetched(partition: TopicPartition, data: PartitionData, records: &mut [F
     for record in records.iter_mut().filter(|it| it.partition == index && it.outcome == Outcome::Unknown) {
         record.outcome = match record.offset {
             offset if offset >= data.last_stable_offset => Outcome::Pending,
+            // Only a transaction can be aborted. So one fetch settles a partition without transactions, however far
+            // apart its records are.
+            _ if !record.is_transactional => Outcome::Committed,
             offset if offset >= end => Outcome::Unknown,
             offset if has_aborted && !delivered.contains(&offset) => Outcome::Aborted,
             _ => Outcome::Committed,
         };
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_records_of_transactions_must_be_fetched_again() {
+        let record = |offset, is_transactional| FoundRecord { offset, is_transactional, ..FoundRecord::default() };
+        let mut records = [record(500, false), record(600, true), record(700, false)];
+        let without_batches = PartitionData::default().with_last_stable_offset(700);
+        mark_fetched(TopicPartition::new("t", 0), without_batches, &mut records).unwrap();
+        assert_eq!(records.map(|record| record.outcome), [Outcome::Committed, Outcome::Unknown, Outcome::Pending]);
+    }
 }
