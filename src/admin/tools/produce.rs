@@ -25,6 +25,7 @@ use crate::escapes::unescape;
 use crate::options::{self, Options, Run};
 use crate::report::{Report, counted, note};
 use encoders::SubjectArgs;
+use expiry::Expired;
 use lines::LineReader;
 use partitioner::Partitioner;
 use placement::Placement;
@@ -134,10 +135,10 @@ impl Run for ProduceArgs {
         let stop = async { ToolError::Interrupted(format!("interrupted by {}", signals.requested().await)) };
         let started = host::clock::now();
         let delivery = sender.run(source, stop).await;
-        let mut expired_partitions = Vec::new();
+        let mut expired = Expired::default();
         if self.from_json && delivery.failure.is_none() {
-            match expiry::expired_partitions(options, &self.topic, &delivery.written, started).await {
-                Ok(expired) => expired_partitions = expired,
+            match expiry::check(options, &self.topic, &delivery.written, started).await {
+                Ok(found) => expired = found,
                 // The records are written. A failure would make a script write them a second time.
                 Err(error) => note(format!("warning: cannot check whether retention.ms keeps the records: {error}")),
             }
@@ -147,15 +148,14 @@ impl Run for ProduceArgs {
         let records: u64 = partitions.iter().map(|partition| partition.records).sum();
         let mut text = format!("{}: {} written\n", self.topic, counted(records, "record"));
         text.extend(rest.as_ref().map(Rest::text));
-        let has_expired = !expired_partitions.is_empty();
-        if has_expired {
-            text += &expiry::text(&self.topic, &expired_partitions);
-        }
+        text += &expired.text;
+        let has_expired = !expired.partitions.is_empty();
         let error = delivery.failure.map(|(error, line)| match line {
             Some(line) => error.context(format!("line {line} is refused")),
             None => error,
         });
-        let produced = Produced { topic: self.topic, records, partitions, rest, expired_partitions };
+        let produced =
+            Produced { topic: self.topic, records, partitions, rest, expired_partitions: expired.partitions };
         Ok(Report::new(text, &produced).failed_if(has_expired).ended_by(error))
     }
 }

@@ -9,7 +9,7 @@ use host::clock::now;
 use model::{Timestamp, TopicPartition};
 
 use crate::configs::{self, Resource};
-use crate::connect::connect;
+use crate::connect::{command_line, connect};
 use crate::error::ToolError;
 use crate::options::Options;
 use crate::report::first_few;
@@ -18,20 +18,28 @@ const POLICY: &str = "cleanup.policy";
 const RETENTION_MS: &str = "retention.ms";
 const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 
-/// Returns the written partitions that hold only expired records. `started` is when the command began to write.
+/// The partitions that hold only expired records.
+#[derive(Debug, Default)]
+pub struct Expired {
+    pub partitions: Vec<i32>,
+    /// Says what becomes of the records, and how to keep them. It is empty if there are no such partitions.
+    pub text: String,
+}
+
+/// Finds the written partitions that hold only expired records. `started` is when the command began to write.
 ///
 /// # Errors
 /// The topic's configs or offsets cannot be read.
-pub async fn expired_partitions(
+pub async fn check(
     options: &Options,
     topic: &str,
     written: &[Written],
     started: Timestamp,
-) -> Result<Vec<i32>, ToolError> {
+) -> Result<Expired, ToolError> {
     // Records without a timestamp have -1, and expire by the time of their segment's file.
     let is_before = |written: &Written, time: i64| (0..time).contains(&written.max_timestamp.0);
     if !written.iter().any(|written| is_before(written, started.0)) {
-        return Ok(Vec::new());
+        return Ok(Expired::default());
     }
     let mut cluster = connect(options).await?;
     let keys = [POLICY, RETENTION_MS, TIMESTAMP_TYPE];
@@ -40,7 +48,7 @@ pub async fn expired_partitions(
     let value = |key: &str| configs.get(key).map_or("", String::as_str);
     let retention_ms: i64 = value(RETENTION_MS).parse().unwrap_or(-1);
     if retention_ms < 0 || !value(POLICY).contains("delete") || value(TIMESTAMP_TYPE) == "LogAppendTime" {
-        return Ok(Vec::new());
+        return Ok(Expired::default());
     }
     let oldest_kept = now().0.saturating_sub(retention_ms);
     let old = written.iter().filter(|written| is_before(written, oldest_kept));
@@ -51,14 +59,14 @@ pub async fn expired_partitions(
             expired.push(partition.partition.0);
         }
     }
-    Ok(expired)
-}
-
-/// Says what becomes of the records, and how to keep them.
-pub fn text(topic: &str, expired: &[i32]) -> String {
-    let partitions = first_few(expired.iter().map(|partition| format!("{topic}-{partition}")));
-    format!(
-        "expired: all records of {partitions} are older than retention.ms, so the broker deletes them at its next check\n\
-         to keep them, run `ottla config set --topic {topic} retention.ms=-1`, and write them again if they are gone\n"
-    )
+    if expired.is_empty() {
+        return Ok(Expired::default());
+    }
+    let names = first_few(expired.iter().map(|partition| format!("{topic}-{partition}")));
+    let command = command_line(&cluster, &format!("config set --topic={topic} retention.ms=-1"));
+    let text = format!(
+        "expired: all records of {names} are older than retention.ms, so the broker deletes them at its next check\n\
+         to keep them, run `{command}`, and write them again if they are gone\n"
+    );
+    Ok(Expired { partitions: expired, text })
 }

@@ -74,7 +74,9 @@ async fn a_restore_fails_if_a_partition_holds_only_expired_records() {
     shell.ok("ottla topic create t -p 2 && echo new | ottla produce t -p 0");
     let (code, said) = shell.run("ottla produce t --from-json -f old");
     assert!(code == 1 && said.contains("2 records written\nexpired: all records of t-1 are"), "{said}");
-    shell.ok(said.split('`').nth(1).unwrap());
+    let advice = said.split('`').nth(1).unwrap();
+    assert!(advice.ends_with(&format!("-b {}", shell.address())), "{advice}");
+    shell.ok(advice);
     shell.until("ottla produce t --from-json -f old", |said| said == "t: 2 records written\n");
     for (topic, config, expected) in [
         ("compacted", "cleanup.policy=compact", 0),
