@@ -83,7 +83,8 @@ pub struct ProduceArgs {
     /// How a key chooses its partition. The default is murmur2, as in Kafka's Java client; librdkafka uses crc32.
     ///
     /// Without this option, tombstones are refused if a compacted topic has its keys in other partitions than murmur2
-    /// chooses, because they would delete nothing.
+    /// chooses, because they would delete nothing. A line of --from-json keeps its partition, unless you add
+    /// --repartition.
     #[arg(long, value_enum, value_name = "NAME", conflicts_with = "partition")]
     partitioner: Option<Partitioner>,
     /// The maximum batch size in bytes, before compression. Batches also keep within the topic's `max.message.bytes`.
@@ -123,8 +124,13 @@ impl Run for ProduceArgs {
         let (mut cluster, behaviour) = connect_with_behaviour(options).await?;
         let has_keys = self.key.is_some() || self.key_separator.is_some() || self.from_json;
         if has_keys && self.partition.is_none() {
-            let named = if self.partitioner.is_some() { self.partitioner } else { behaviour.partitioner()? };
-            source.lines.placement = Placement::examine(&mut cluster, &self.topic, named).await;
+            let named = if self.partitioner.is_some() { Ok(self.partitioner) } else { behaviour.partitioner() };
+            source.lines.placement = match named {
+                Ok(named) => Placement::examine(&mut cluster, &self.topic, named).await,
+                // Lines of JSON that have their partitions need no partitioner.
+                Err(error) if self.from_json => Placement::refusing(error.to_string()),
+                Err(error) => return Err(error),
+            };
         }
         source.lines.encoders = self.subjects.load(&cluster, &self.topic).await?;
         let accumulator = Accumulator::new(self.compression, self.batch_size, self.partition);

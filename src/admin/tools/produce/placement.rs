@@ -34,6 +34,8 @@ pub struct Placement {
     /// The partitioner that the user has named, if any.
     named: Option<Partitioner>,
     evidence: Evidence,
+    /// Why no key can be given a partition, if that is so.
+    refusal: Option<String>,
 }
 
 /// What a topic's keys say about a partitioner.
@@ -61,16 +63,25 @@ impl Placement {
                 partitioner.name()
             )),
         };
-        Self { named, evidence }
+        Self { named, evidence, refusal: None }
+    }
+
+    /// Returns a placement that refuses each record that has a key and no partition.
+    pub fn refusing(reason: String) -> Self {
+        Self { refusal: Some(reason), ..Self::default() }
     }
 
     /// Sets the partition of a record that has a key and no partition. Returns a warning if the record may miss the
     /// earlier records with its key.
     ///
     /// # Errors
-    /// The record is a tombstone that may miss its key, and the user has not named a partitioner.
+    /// The record is a tombstone that may miss its key, and the user has not named a partitioner. Or the placement is
+    /// [`Placement::refusing`].
     pub fn place(&self, record: &mut NewRecord<'_>, partition_count: usize) -> Result<Option<&str>, String> {
         let (Some(key), None) = (record.key, record.partition) else { return Ok(None) };
+        if let Some(reason) = &self.refusal {
+            return Err(reason.clone());
+        }
         record.partition = Some(self.named.unwrap_or_default().partition(key, partition_count));
         let is_guarded = record.value.is_none() && self.named.is_none();
         match &self.evidence {

@@ -72,6 +72,10 @@ async fn a_tombstone_is_refused_if_it_may_miss_its_key() {
     shell.fails(r#"echo '{"key": "1", "value": null}' | ottla produce rdkafka --from-json"#, "may miss its key");
     shell.write("custom", "partitioner.class=com.example.ByRegion");
     shell.fails(&format!("{erase} rdkafka --command-config custom"), "partitioner.class=com.example.ByRegion is not");
+    let copy =
+        "ottla consume java --from earliest --until end --json > saved && ottla produce plain --from-json -f saved";
+    assert_eq!(shell.ok(&format!("{copy} --command-config custom")), "plain: 40 records written\n");
+    shell.fails(&format!("{copy} --command-config custom --repartition"), "line 1: custom: partitioner.class=");
     shell.write("kcat", "partitioner=consistent_random");
     assert_eq!(shell.ok(&format!("{erase} rdkafka --command-config kcat")), "rdkafka: 20 records written\n");
     let places = shell.ok(r"ottla consume rdkafka --from earliest --until end -f '%p %k\n' | sort -u");
