@@ -13,6 +13,9 @@ use super::placement::Placement;
 use crate::input::MAX_BYTES;
 use crate::report::note;
 
+/// A line that is longer than this is likely to come from a wrong file, and so to reach [`MAX_BYTES`].
+const LONG_LINE_BYTES: usize = 8 << 20;
+
 /// Splits the input into lines, and lines into headers, key and value.
 #[derive(Debug)]
 pub struct LineReader {
@@ -105,9 +108,15 @@ impl LineReader {
 
     /// Adds to the line whose end has not been read yet. A wrong file may have no line breaks, and would fill the memory.
     fn extend_partial(&mut self, more: &[u8]) -> Result<(), String> {
-        if (self.partial.len() + more.len()) as u64 > MAX_BYTES {
+        let length = self.partial.len() + more.len();
+        if length as u64 > MAX_BYTES {
             let what = if self.is_whole_file { "the file".to_owned() } else { format!("line {}", self.line + 1) };
             return Err(format!("{what} is larger than {} MiB", MAX_BYTES >> 20));
+        }
+        // Growing step by step would leave copies behind, and need twice the memory. Reserved pages cost none until they
+        // are written.
+        if length > LONG_LINE_BYTES {
+            self.partial.reserve_exact(MAX_BYTES as usize - self.partial.len());
         }
         self.partial.extend_from_slice(more);
         Ok(())
