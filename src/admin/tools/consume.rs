@@ -151,10 +151,10 @@ impl Run for ConsumeArgs {
         // The range of an export does not depend on open transactions. Otherwise it could be cut short unnoticed.
         let ends_at_stable = is_read_committed && !is_export;
         let mut starts = from.resolve(&mut cluster, &selected, ends_at_stable).await?;
+        let started = starts.keys().cloned().collect_set();
         let mut ends = match self.until {
-            Some(until) => {
-                Some(until.resolve(&mut cluster, &starts.keys().cloned().collect_set(), ends_at_stable).await?)
-            }
+            Some(until) if ends_at_stable => Some(blocked::stable_ends(&mut cluster, &started, until).await?),
+            Some(until) => Some(until.resolve(&mut cluster, &started, false).await?),
             None => None,
         };
         let blocked = match &mut ends {

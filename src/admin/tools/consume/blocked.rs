@@ -1,16 +1,18 @@
 //! Finds the ranges of offsets that `read_committed` cannot read to their end. A consumer gets nothing from the first
 //! record of an open transaction on, not even the records of other producers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use client::cluster::Cluster;
+use client::consumer::Position;
 use client::leaders::{self, LATEST};
 use host::clock::monotonic;
 use model::TopicPartition;
+use sorting::Collect as _;
 
 use crate::error::ToolError;
-use crate::report::first_few;
+use crate::report::{first_few, note};
 
 /// How long to wait for open transactions to end. A topic with a transactional producer has one at almost any moment,
 /// but most last for less than a second.
@@ -22,6 +24,31 @@ pub const REASON: &str = "an open transaction blocks them: see `ottla txn blocki
                           include open and aborted transactions with --isolation-level read_uncommitted";
 
 type Offsets = BTreeMap<TopicPartition, i64>;
+
+/// Resolves `until` as Kafka's consumer does with `read_committed`, for which a partition ends at its first open
+/// transaction. Warns if that moves an end.
+///
+/// # Errors
+/// The offsets cannot be read.
+pub async fn stable_ends(
+    cluster: &mut Cluster,
+    partitions: &BTreeSet<TopicPartition>,
+    until: Position,
+) -> Result<Offsets, ToolError> {
+    // In this order, records that are written between the two requests do not look like an open transaction.
+    let wanted = until.resolve(cluster, partitions, false).await?;
+    let ends = until.resolve(cluster, &wanted.keys().cloned().collect_set(), true).await?;
+    let mut early = Vec::new();
+    for (partition, end) in &ends {
+        if *end < wanted[partition] {
+            early.push(format!("{partition} at offset {end}"));
+        }
+    }
+    if !early.is_empty() {
+        note(format!("warning: an open transaction ends {}: see `ottla txn blocking`", first_few(early)));
+    }
+    Ok(ends)
+}
 
 /// Lowers each of `ends` to the last stable offset of its partition. Returns the records that this leaves out, in
 /// words, if there are any.

@@ -57,6 +57,8 @@ async fn an_export_has_committed_records_and_fails_at_an_open_transaction() {
         let (code, records, said) = export(&format!("--from earliest {options}"));
         assert_eq!((code, records), (0, expected), "{said}");
     }
+    let plain = shell.ok("ottla consume t --from earliest --until latest --isolation-level read_committed");
+    assert!(plain.contains("before\n") && plain.contains("an open transaction ends t-0 at offset 1"), "{plain}");
 
     shell.ok("ottla txn terminate writer");
     let all = "ottla consume t --json --from earliest --until latest";
