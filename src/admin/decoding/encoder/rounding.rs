@@ -86,7 +86,7 @@ fn check<'a>(originals: impl Iterator<Item = &'a str>, copy: &'a str) -> Encoded
         if let Some(original) = lost.get(&as_double(token)) {
             return Err(EncodeError::new(format!(
                 "{token:.60} seems to be the stored number {original:.60}, rounded to a double as by jq 1.6: edit the lines \
-                 with a program that keeps all digits, such as Python"
+                 with a program that keeps all digits; if you mean the change, set the stored `value` or `key` to \"\""
             )));
         }
     }

@@ -114,6 +114,8 @@ async fn a_schema_id_must_mean_the_same_at_the_target_and_edits_must_be_clear() 
     // The latest version cannot read the stored bytes.
     register(&format!(r#"{cents}, {{"name": "n", "type": "int", "default": 0}}"#));
     shell.fails(&copy(rounding, "--value-subject t-value"), "rounded to a double");
+    let meant = format!(r#"sed '{rounding}; s/"value":.*,"headers"/"value":"","headers"/' saved"#);
+    shell.ok(&format!("{meant} | ottla produce edited --from-json --value-subject t-value"));
     shell.write("null", r#"{"value": null, "decoded_value": {"cents": 1}}"#);
     shell.fails("ottla produce copy --from-json --value-subject t-value -f null", "`value` is null, but");
     assert_eq!(shell.ok("ottla consume copy --from earliest --until latest"), "");
