@@ -219,6 +219,8 @@ export async function moves (browser) {
   await expect('In progress: Move all replicas')
   await picture('moving')
   await click('Cancel the moves…')
+  // A move that ends after the preview must not keep the others from being cancelled.
+  ottla('partition move --cancel --topic big --partition 0')
   await click('Cancel the moves')
   await expect('Done.')
   await waitOn('/replication', () => shows('Not finished: Move all replicas'))

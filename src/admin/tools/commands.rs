@@ -124,6 +124,7 @@ impl Command {
                 let target = format!("--to-offsets={}", Vec::from_iter(entries).join(" "));
                 *self = parse(&["group", "seek", &target, "--", &group].map(str::to_owned))?;
             }
+            Values::Cancel(moves) => self.execute_args().ok_or_else(mismatch)?.previewed = Some(moves),
             Values::Moves { moves, elections } => {
                 self.execute_args().ok_or_else(mismatch)?.previewed = Some(moves);
                 if let Self::Cluster(crate::cluster::Command::Balance(args)) = self {

@@ -25,8 +25,10 @@ pub(crate) enum Values {
     Trim(BTreeMap<TopicPartition, i64>),
     /// The new offsets of a group.
     Seek { group: String, offsets: BTreeMap<TopicPartition, i64> },
-    /// The moves to start or to cancel, and the leaders to elect afterwards.
+    /// The moves to start, and the leaders to elect afterwards.
     Moves { moves: Vec<Move>, elections: BTreeMap<Key, i32> },
+    /// The moves to cancel. If some of them end meanwhile, the others are still cancelled.
+    Cancel(Vec<Move>),
 }
 
 impl Previewed {
@@ -54,6 +56,7 @@ impl Previewed {
                 let moved = moves.iter().map(|planned| planned.topic.as_str());
                 moved.chain(elections.keys().map(|(topic, _)| topic.as_str())).collect_set()
             }
+            Values::Cancel(moves) => moves.iter().map(|planned| planned.topic.as_str()).collect_set(),
         }
     }
 

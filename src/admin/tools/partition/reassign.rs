@@ -152,15 +152,17 @@ async fn cancel(cluster: &mut Cluster, args: &MoveArgs, file: Option<Reassignmen
         .filter(|planned| listed.as_ref().is_none_or(|listed| listed.contains(&key(planned))))
         .collect();
     if let Some(previewed) = &args.execute.previewed {
-        let shown = previewed.iter().map(key).collect_set();
-        plan.retain(|planned| shown.contains(&key(planned)));
+        // Compare the replicas too, because a partition may have begun another move since the preview.
+        let identity = |planned: &Move| (key(planned), planned.from.clone(), planned.to.clone());
+        let shown = previewed.iter().map(identity).collect_set();
+        plan.retain(|planned| shown.contains(&identity(planned)));
     }
     if args.execute.dry_run && !plan.is_empty() {
         crate::rights::alter_cluster(cluster).await?;
     }
     if args.execute.dry_run || plan.is_empty() {
         let report = report(&plan, &[], MoveState::Planned, &Errors::default(), args.execute.dry_run);
-        return Ok(report.previewing(Values::Moves { moves: plan, elections: Default::default() }));
+        return Ok(report.previewing(Values::Cancel(plan)));
     }
     let errors = Errors { moves: execute::alter(cluster, &plan, true).await?, ..Errors::default() };
     let cleaned = async {
