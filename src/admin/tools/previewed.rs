@@ -60,6 +60,16 @@ impl Previewed {
         }
     }
 
+    /// Returns the number of values. The memory that they take grows with it.
+    pub fn count(&self) -> usize {
+        match &self.0 {
+            Values::None => 0,
+            Values::Trim(offsets) | Values::Seek { offsets, .. } => offsets.len(),
+            Values::Moves { moves, elections } => moves.len() + elections.len(),
+            Values::Cancel(moves) => moves.len(),
+        }
+    }
+
     /// Returns true if the values are a plan for replicas. It is valid only while the replicas are where they were.
     pub fn moves_replicas(&self) -> bool {
         matches!(self.0, Values::Moves { .. })

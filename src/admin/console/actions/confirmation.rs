@@ -29,6 +29,13 @@ const LIFETIME_MS: u64 = 3_600_000;
 const MAX_TOKENS: usize = 500;
 /// The maximum number of tokens of one user. This keeps one user from pushing out the tokens of others.
 const MAX_TOKENS_PER_USER: usize = 100;
+/// The maximum number of previewed values, such as moves, that all tokens keep. That many take about 6 MiB. A single
+/// preview may have more.
+const MAX_VALUES: usize = 30_000;
+
+/// The reason for refusing a token that this node does not know. The node may have forgotten that it was used.
+const UNKNOWN_TOKEN: &str = "the form has expired, or was not sent from this node's page. If you have sent it before, \
+    check whether that took effect before you confirm again";
 
 /// The tokens that this node has issued, the oldest first. They are kept in memory only.
 #[derive(Default)]
@@ -39,7 +46,31 @@ struct Token {
     user: String,
     path: String,
     issued: Instant,
+    /// The number of previewed values in the offer.
+    values: usize,
     offer: Arc<tokio::sync::Mutex<Offer>>,
+}
+
+impl Tokens {
+    /// Adds a token, and forgets older ones to stay within the limits.
+    fn add(&self, new: Token) {
+        let mut tokens = self.0.lock();
+        tokens.retain(|token| token.issued.elapsed_ms() < LIFETIME_MS);
+        let is_own = |token: &Token| token.user == new.user;
+        if tokens.iter().filter(|token| is_own(token)).count() >= MAX_TOKENS_PER_USER {
+            let oldest = tokens.iter().position(is_own).unwrap_or_default();
+            tokens.remove(oldest);
+        } else if tokens.len() >= MAX_TOKENS {
+            tokens.pop_front();
+        }
+        while new.values > 0 && new.values + tokens.iter().map(|token| token.values).sum::<usize>() > MAX_VALUES {
+            // The user's own previews go first.
+            let own = tokens.iter().position(|token| is_own(token) && token.values > 0);
+            let Some(oldest) = own.or_else(|| tokens.iter().position(|token| token.values > 0)) else { break };
+            tokens.remove(oldest);
+        }
+        tokens.push_back(new);
+    }
 }
 
 /// What a page has shown, and what has come of it.
@@ -107,20 +138,12 @@ pub async fn issue(
     let placement = placement(&mut visit.cluster, &previewed).await?;
     let offer = Offer { command: digest(command), identity: identity.digest, previewed, placement, receipt: None };
     let secret = hex::encode(host::random::bytes::<16>());
-    let mut tokens = visit.console.tokens.0.lock();
-    tokens.retain(|token| token.issued.elapsed_ms() < LIFETIME_MS);
-    let is_own = |token: &Token| token.user == visit.user();
-    if tokens.iter().filter(|token| is_own(token)).count() >= MAX_TOKENS_PER_USER {
-        let oldest = tokens.iter().position(is_own).unwrap_or_default();
-        tokens.remove(oldest);
-    } else if tokens.len() >= MAX_TOKENS {
-        tokens.pop_front();
-    }
-    tokens.push_back(Token {
+    visit.console.tokens.add(Token {
         secret: secret.clone(),
         user: visit.user().to_owned(),
         path: visit.request.path.clone(),
         issued: monotonic(),
+        values: offer.previewed.count(),
         offer: Arc::new(offer.into()),
     });
     Ok(secret)
@@ -188,7 +211,7 @@ impl Submission {
         let refuse = |reason: &str| Ok(Decision::Refuse(reason.to_owned()));
         let offer = match self {
             Self::Look => return Ok(Decision::Show),
-            Self::Unknown => return refuse("the form has expired, or was not sent from this node's page"),
+            Self::Unknown => return refuse(UNKNOWN_TOKEN),
             Self::Known(offer) => offer,
         };
         if let Some(receipt) = &offer.receipt {
@@ -277,4 +300,36 @@ fn digest(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn token(user: &str, values: usize) -> Token {
+        let offer = Offer { command: 0, identity: 0, previewed: Previewed::default(), placement: 0, receipt: None };
+        Token {
+            secret: String::new(),
+            user: user.to_owned(),
+            path: String::new(),
+            issued: monotonic(),
+            values,
+            offer: Arc::new(offer.into()),
+        }
+    }
+
+    #[test]
+    fn large_previews_replace_older_ones_and_first_those_of_the_same_user() {
+        let tokens = Tokens::default();
+        let kept = || Vec::from_iter(tokens.0.lock().iter().map(|token| format!("{} {}", token.user, token.values)));
+        tokens.add(token("alice", 5));
+        tokens.add(token("bob", 0));
+        for _ in 0..10 {
+            tokens.add(token("bob", 10_000));
+        }
+        assert_eq!(kept(), ["alice 5", "bob 0", "bob 10000", "bob 10000"]);
+        tokens.add(token("bob", 50_000));
+        tokens.add(token("alice", 0));
+        assert_eq!(kept(), ["bob 0", "bob 50000", "alice 0"]);
+    }
 }
