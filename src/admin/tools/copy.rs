@@ -24,6 +24,8 @@ mod source;
 mod target;
 mod writer;
 
+use std::collections::BTreeMap;
+
 use client::cluster::Cluster;
 use model::TopicName;
 
@@ -36,10 +38,13 @@ use crate::schema::client::{RegistryClient, url};
 use crate::schema::transfer::{TopicSchemas, UsedIds};
 use crate::selection::{self, TopicPartitions};
 use crate::{completion, topic};
+use batches::ForTopic;
 use delivery::{Job, TargetArgs};
 use ids::{IdScan, SchemaArgs};
+use manifest::Outline;
 use range::ReadArgs;
 use reader::Reader;
+use settings::{RETENTION_BYTES, RETENTION_MS};
 use source::Snapshot;
 use target::Target;
 
@@ -119,11 +124,7 @@ async fn copy(options: &Options, args: &CopyArgs) -> Result<Report, ToolError> {
     outline.groups = args.write.groups.select(groups::in_partitions(&group_offsets, &partitions));
     args.write.groups.check_found(outline.groups.iter())?;
     let snapshot = Snapshot::take(source, topic, &partitions, args.read.bounds()?).await?;
-    if let Some(cutoff) = target.expires_before_sooner_than(&outline)
-        && snapshot.has_records_before(source, cutoff).await?
-    {
-        return Err(target.would_delete(settings::RETENTION_MS));
-    }
+    check_retention(source, &outline, &snapshot, &target, args.read.rate).await?;
 
     let registry = RegistryClient::new(source_url, source);
     let mut scan = IdScan::new(&registry, topic, &args.schemas).await?;
@@ -147,6 +148,39 @@ async fn copy(options: &Options, args: &CopyArgs) -> Result<Report, ToolError> {
     let registry = RegistryClient::new(target_url, cluster);
     let words = delivery::Words { done: "copied", registry_option: "--to-schema-registry" };
     delivery::run(cluster, &registry, jobs, &args.write, words, warnings).await
+}
+
+/// Fails if the target's retention is lower than the source's, and could delete records as soon as they are written.
+async fn check_retention(
+    source: &mut Cluster,
+    outline: &Outline,
+    snapshot: &Snapshot,
+    target: &Target,
+    rate: Option<u64>,
+) -> Result<(), ToolError> {
+    if let Some(max_age) = target.lower_retention(RETENTION_MS, outline)
+        && snapshot.has_records_before(source, host::clock::now().0.saturating_sub(max_age)).await?
+    {
+        return Err(target.would_delete(RETENTION_MS));
+    }
+    let Some(max_bytes) = target.lower_retention(RETENTION_BYTES, outline) else { return Ok(()) };
+    // Only a read tells the size of a range. It stops at the first partition that is too large.
+    let mut reader = Reader::of_cluster(source, snapshot, rate).await?;
+    let rules = ForTopic {
+        times: reader.times(),
+        new_ids: BTreeMap::new(),
+        max_batch_bytes: target.max_batch_bytes(),
+        is_from_backup: false,
+    };
+    let mut sizes = BTreeMap::<i32, i64>::new();
+    while let Some(fetched) = reader.next().await? {
+        let size = sizes.entry(fetched.partition.partition.0).or_default();
+        *size += rules.convert(&fetched)?.batches.iter().map(|batch| batch.len() as i64).sum::<i64>();
+        if *size > max_bytes {
+            return Err(target.would_delete(RETENTION_BYTES));
+        }
+    }
+    Ok(())
 }
 
 /// Checks the name of a topic that is read or written.

@@ -136,12 +136,12 @@ impl Target {
         retention(self.configs.get(POLICY), self.configs.get(key))
     }
 
-    /// Returns the time before which records expire, if they expire sooner than in the source.
-    pub fn expires_before_sooner_than(&self, source: &Outline) -> Option<i64> {
-        let own = self.retention(RETENTION_MS)?;
-        match retention(source.config(POLICY), source.config(RETENTION_MS)) {
+    /// Works like [`Target::retention`], but returns only a limit that is lower than the source's.
+    pub fn lower_retention(&self, key: &str, source: &Outline) -> Option<i64> {
+        let own = self.retention(key)?;
+        match retention(source.config(POLICY), source.config(key)) {
             Some(theirs) if theirs <= own => None,
-            _ => Some(host::clock::now().0.saturating_sub(own)),
+            _ => Some(own),
         }
     }
 

@@ -66,6 +66,10 @@ async fn a_range_of_time_goes_by_each_timestamp_and_large_batches_arrive_whole()
     shell.ok("ottla group seek g big --to-offset 1499 && ottla topic copy big big2 --from 1 --all-groups");
     shell.ok("ottla consume big2 --from earliest --until latest | cmp - <(tail -n +2 lines)");
     assert_eq!(unread(&shell, "g", "big2").trim_start_matches('0'), "1500\n");
+
+    shell.ok("ottla topic create small -p 1 --config retention.bytes=100000");
+    shell.fails("ottla topic copy big small", "`ottla config set --topic small retention.bytes=-1`");
+    shell.ok("ottla topic copy big small --from -50");
 }
 
 #[tokio::test(flavor = "multi_thread")]
