@@ -144,10 +144,12 @@ impl Job {
         };
         let wrote = writer::write(cluster, &target.name, reader, rules, ledger, interrupted(signals)).await;
         let wrote = wrote.map_err(|error| incomplete(cluster, target, error))?;
-        entry.records = wrote.records;
+        entry.records = wrote.written.iter().map(|written| written.records).sum();
         if let Some(error) = wrote.error {
             return Err(incomplete(cluster, target, error));
         }
+        let checked = target.check_ends(cluster, &wrote.written).await;
+        checked.map_err(|error| incomplete(cluster, target, error))?;
         entry.is_complete = true;
         entry.has_source_grown = reader.has_grown;
 

@@ -68,6 +68,7 @@ pub struct Snapshot {
     pub partitions: BTreeSet<TopicPartition>,
     pub selection: Selection,
     topic_id: Uuid,
+    partition_count: usize,
     high_watermarks: BTreeMap<i32, i64>,
 }
 
@@ -79,7 +80,7 @@ impl Snapshot {
         partitions: &BTreeSet<TopicPartition>,
         bounds: Bounds,
     ) -> Result<Self, ToolError> {
-        let topic_id = Uuid(metadata(cluster, topic).await?.topic_id);
+        let found = metadata(cluster, topic).await?;
         let starts = offsets(cluster, partitions, EARLIEST, false).await?;
         let high_watermarks = offsets(cluster, partitions, LATEST, false).await?;
         let mut selection = Selection { offsets: BTreeMap::new(), times: bounds.times };
@@ -94,8 +95,14 @@ impl Snapshot {
                 range.start = if first < 0 { range.end } else { first.clamp(range.start, range.end) };
             }
         }
-        let snapshot =
-            Self { topic: topic.to_owned(), partitions: partitions.clone(), selection, topic_id, high_watermarks };
+        let snapshot = Self {
+            topic: topic.to_owned(),
+            partitions: partitions.clone(),
+            selection,
+            topic_id: Uuid(found.topic_id),
+            partition_count: found.partitions.len(),
+            high_watermarks,
+        };
         snapshot.await_transactions(cluster).await?;
         Ok(snapshot)
     }
@@ -138,15 +145,16 @@ impl Snapshot {
         }))
     }
 
-    /// Returns true if the topic has got more records since the snapshot. Fails if it has lost its end, because what
-    /// was read may then be a mix of two histories.
+    /// Returns true if the topic has got more records or partitions since the snapshot. Fails if it has lost its end,
+    /// because what was read may then be a mix of two histories.
     pub async fn has_grown(&self, cluster: &mut Cluster) -> Result<bool, ToolError> {
-        let is_same_topic = Uuid(metadata(cluster, &self.topic).await?.topic_id) == self.topic_id;
+        let found = metadata(cluster, &self.topic).await?;
+        let is_same_topic = Uuid(found.topic_id) == self.topic_id;
         let ends = offsets(cluster, &self.partitions, LATEST, false).await?;
         if !is_same_topic || ends.iter().any(|(partition, end)| *end < self.high_watermarks[partition]) {
             let message = format!("{} was truncated or created anew while it was read", self.topic);
             return Err(ToolError::kafka(ErrorCode::OffsetOutOfRange, message));
         }
-        Ok(ends != self.high_watermarks)
+        Ok(ends != self.high_watermarks || found.partitions.len() > self.partition_count)
     }
 }

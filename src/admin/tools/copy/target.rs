@@ -5,10 +5,11 @@ use std::ops::Range;
 
 use client::cluster::Cluster;
 use client::leaders::{self, EARLIEST, LATEST};
+use client::producer::Written;
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
-use model::ErrorCode;
 use model::acl::AclOperation;
+use model::{ErrorCode, TopicPartition};
 use sorting::Collect as _;
 
 use super::delivery::TargetArgs;
@@ -163,6 +164,18 @@ impl Target {
         let topic = topic::creatable(&self.name, self.partition_count, new.replication_factor, &configs);
         for (name, result) in topic::create_patiently(cluster, vec![topic], is_dry_run).await? {
             result.map_err(|error| error.context(format!("{name} cannot be created")))?;
+        }
+        Ok(())
+    }
+
+    /// Fails if a partition ends before the records that were written to it. If the topic is deleted during a copy, a
+    /// broker may create it again automatically, and then acknowledges the remaining records.
+    pub async fn check_ends(&self, cluster: &mut Cluster, written: &[Written]) -> Result<(), ToolError> {
+        let partitions = written.iter().map(|it| TopicPartition::new(self.name.as_str(), it.partition)).collect_set();
+        let ends = source::offsets(cluster, &partitions, LATEST, false).await?;
+        if written.iter().any(|it| ends[&it.partition] < it.first_offset + it.records as i64) {
+            let message = format!("{} was truncated or created anew while it was written", self.name);
+            return Err(ToolError::kafka(ErrorCode::OffsetOutOfRange, message));
         }
         Ok(())
     }

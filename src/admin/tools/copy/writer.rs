@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use client::ClientError;
 use client::cluster::Cluster;
 use client::consumer::Fetched;
-use client::producer::{Accumulator, Input, NewRecord, Sender, WholeBatch};
+use client::producer::{Accumulator, Input, NewRecord, Sender, WholeBatch, Written};
 use model::batch::Compression;
 use tokio::sync::mpsc;
 
@@ -18,8 +18,8 @@ use crate::report::note;
 
 /// What has come of a write.
 pub struct Wrote {
-    /// The number of acknowledged records.
-    pub records: u64,
+    /// The acknowledged records of each partition.
+    pub written: Vec<Written>,
     pub ledger: Ledger,
     /// Why not all records were written.
     pub error: Option<ToolError>,
@@ -57,9 +57,8 @@ pub async fn write(
         delivery = sender.run(input, stop) => delivery,
         never = feed => never,
     };
-    let records = delivery.written.iter().map(|written| written.records).sum();
     let ledger = std::mem::take(&mut *lock(&ledger));
-    Ok(Wrote { records, ledger, error: delivery.failure.map(|(error, _)| error) })
+    Ok(Wrote { written: delivery.written, ledger, error: delivery.failure.map(|(error, _)| error) })
 }
 
 fn lock(ledger: &Mutex<Ledger>) -> MutexGuard<'_, Ledger> {

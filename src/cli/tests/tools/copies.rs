@@ -130,6 +130,21 @@ async fn an_open_transaction_or_a_signal_is_no_success() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_copy_notices_what_happens_to_its_topics_meanwhile() {
+    let shell = Shell::start(&[]).await;
+    shell.ok("ottla topic create t -p 1 && for _ in $(seq 10); do printf '%01000d\\n' 1 | ottla produce t; done");
+    // The copy is paused from its first record until the change is made.
+    let during_copy = |target: &str, change: &str| {
+        let has_begun = format!("ottla consume {target} --from earliest --until latest 2> /dev/null | grep -q 1");
+        let copy = format!("ottla topic copy t {target} --rate 3000");
+        format!("{copy} & until {has_begun}; do :; done; kill -STOP $!; {change}; kill -CONT $!; wait $!")
+    };
+    let recreate = "ottla topic delete u && ottla topic create u -p 1";
+    shell.fails(&during_copy("u", recreate), "u was truncated or created anew");
+    assert!(shell.ok(&during_copy("v", "ottla topic alter t -p 2")).contains("it has grown meanwhile"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_backup_is_private_and_is_restored_only_if_it_is_whole() {
     let shell = Shell::start(&[]).await;
     shell.ok("ottla topic create t empty -p 2 && seq 2000 | ottla produce t -p 0");
