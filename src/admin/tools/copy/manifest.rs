@@ -127,6 +127,12 @@ impl Manifest {
             if usize::try_from(outline.partition_count) != Ok(partitions.len()) {
                 return Err(damaged(&format!("it lacks partitions of {}", outline.name)));
             }
+            let is_range = |it: &StoredPartition| 0 <= it.start_offset && it.start_offset <= it.end_offset;
+            let mut group_offsets = outline.groups.iter().flat_map(|group| &group.offsets);
+            let has_partitions = group_offsets.all(|(index, _)| (0..outline.partition_count).contains(index));
+            if !partitions.iter().all(is_range) || !has_partitions {
+                return Err(damaged(&format!("it has impossible offsets for {}", outline.name)));
+            }
         }
         Ok(manifest)
     }
@@ -134,4 +140,28 @@ impl Manifest {
 
 fn checksum(bytes: &[u8]) -> String {
     format!("{:08x}\n", crc32c(bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_manifest_with_a_right_checksum_must_still_make_sense() {
+        let dir = tempfile::tempdir().unwrap();
+        for (name, start_offset, group_partition, cause) in [
+            ("../t", 0, 0, "name is invalid"),
+            ("t", 9, 0, "impossible offsets"),
+            ("t", i64::MIN, 0, "impossible offsets"),
+            ("t", 0, 1, "impossible offsets"),
+        ] {
+            let group = GroupOffsets { name: "g".to_owned(), is_share: false, offsets: vec![(group_partition, 0)] };
+            let outline =
+                Outline { name: name.to_owned(), partition_count: 1, groups: vec![group], ..Outline::default() };
+            let partitions = vec![StoredPartition { start_offset, end_offset: 5, ..StoredPartition::default() }];
+            let topics = vec![StoredTopic { outline, partitions }];
+            Manifest { version: VERSION, created_at_ms: 0, topics }.write(dir.path()).unwrap();
+            assert!(Manifest::read(dir.path()).unwrap_err().to_string().contains(cause));
+        }
+    }
 }

@@ -97,7 +97,7 @@ pub struct Selection {
 impl Selection {
     /// Returns the number of offsets, which is at least the number of records.
     pub fn offset_count(&self) -> i64 {
-        self.offsets.values().map(|range| range.end - range.start).sum()
+        self.offsets.values().map(|range| range.end - range.start).fold(0, i64::saturating_add)
     }
 }
 
