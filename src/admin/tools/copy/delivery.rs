@@ -175,7 +175,15 @@ fn incomplete(cluster: &Cluster, target: &Target, error: ToolError) -> ToolError
         )
     } else if target.is_new() {
         let delete = command_line(cluster, &format!("topic delete {name}"));
-        format!("to start over, first delete it with `{delete}`")
+        // Without another config, the next attempt would fail in the same way.
+        let remedy = if error.is(ErrorCode::MessageTooLarge) {
+            ", and allow larger records with `--config max.message.bytes=SIZE`"
+        } else if error.is(ErrorCode::InvalidRecord) && target.is_compacted() {
+            ", and allow records without keys with `--config cleanup.policy=delete`"
+        } else {
+            ""
+        };
+        format!("to start over, first delete it with `{delete}`{remedy}")
     } else {
         let trim = command_line(cluster, &format!("topic trim {name} --all"));
         format!("to start over, first empty it with `{trim}`")

@@ -128,6 +128,10 @@ impl Target {
         self.offsets.values().any(|range| !range.is_empty())
     }
 
+    pub fn is_compacted(&self) -> bool {
+        self.configs.get(POLICY).is_some_and(|policy| policy.contains("compact"))
+    }
+
     pub fn max_batch_bytes(&self) -> usize {
         self.configs.get(MAX_MESSAGE_BYTES).and_then(|value| value.parse().ok()).unwrap_or(DEFAULT_MAX_BATCH_BYTES)
     }

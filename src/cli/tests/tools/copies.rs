@@ -70,6 +70,8 @@ async fn a_range_of_time_goes_by_each_timestamp_and_large_batches_arrive_whole()
     shell.ok("ottla topic create small -p 1 --config retention.bytes=100000");
     shell.fails("ottla topic copy big small", "`ottla config set --topic small retention.bytes=-1`");
     shell.ok("ottla topic copy big small --from -50");
+    shell.fails("ottla topic copy big w --config max.message.bytes=500", "`--config max.message.bytes=SIZE`");
+    shell.fails("ottla topic copy t x --config cleanup.policy=compact", "`--config cleanup.policy=delete`");
 }
 
 #[tokio::test(flavor = "multi_thread")]
