@@ -58,6 +58,13 @@ pub async fn read(
     warnings: &mut Vec<String>,
 ) -> Result<Vec<Committed>, ToolError> {
     let mut groups = if args.all_groups { list::groups(cluster).await? } else { Vec::new() };
+    // Without this right, a broker silently lists only some groups.
+    if args.all_groups
+        && let Err(error) = rights::on_cluster(cluster, AclOperation::Describe).await
+        && error.is(ErrorCode::ClusterAuthorizationFailed)
+    {
+        warnings.push("groups may be missing: without Describe on the cluster, a login sees only some".to_owned());
+    }
     for name in BTreeSet::from_iter(&args.group) {
         groups.extend(list::find(cluster, name).await?);
     }

@@ -177,6 +177,19 @@ async fn a_backup_is_private_and_is_restored_only_if_it_is_whole() {
     assert_eq!(unread(&shell, "g", "u"), "2000\n");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_login_that_cannot_list_all_groups_is_warned() {
+    let shell = Shell::start(&[
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("allow.everyone.if.no.acl.found", "true"),
+    ])
+    .await;
+    let backup = "ottla topic backup t --to b --dry-run";
+    assert!(!shell.ok(&format!("echo x | ottla produce t && {backup}")).contains("groups may be missing"));
+    shell.ok("ottla acl add --cluster --allow-principal User:ANONYMOUS --operation ClusterAction");
+    shell.until(backup, |shown| shown.contains("groups may be missing"));
+}
+
 /// Never change the files of this backup: users keep theirs for years. Add a folder for each new version.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_of_version_1_is_restored() {
