@@ -5,6 +5,7 @@
 //!
 //! - when the topic's replicas change, because a broker that has served the topic may leave the cluster with its times;
 //! - after a crash, because the uses since the last save are lost;
+//! - when the wall clock is set back, because the length of a stop is then in doubt;
 //! - when its file is lost, or another process has run as this broker, such as Apache Kafka.
 //!
 //! A broker that is stopped serves nobody, so the time between a clean shutdown and the next start counts as watched.
@@ -36,11 +37,13 @@ use crate::state_file::StateFile;
 
 const FILE: &str = "ottla-topic-use";
 const INTERVAL: Duration = Duration::from_secs(60);
+/// The wall clock may go back this far without consequences.
+const CLOCK_TOLERANCE_MS: i64 = 60 * 60 * 1_000;
 
 wire::schema! {
     /// The content of the file.
     message Content versions 0-0, flexible 0+ {
-        /// The broker epoch, if the broker had stopped serving clients; otherwise -1.
+        /// The broker epoch, if the broker had stopped serving clients and its clock was not in doubt; otherwise -1.
         final_epoch: i64, 0+;
         topics: Vec<SavedTopic>, 0+;
     }
@@ -57,6 +60,10 @@ pub struct TopicUse {
     replicas: Arc<ReplicaManager>,
     file: StateFile,
     topics: Mutex<Topics>,
+    /// The wall clock at the last collection, or else at the start.
+    last_wall: Mutex<Timestamp>,
+    /// The latest time that the wall clock is known to have shown up to the start.
+    start_not_before: Mutex<Timestamp>,
 }
 
 type Topics = BTreeMap<TopicId, Watched>;
@@ -76,7 +83,14 @@ struct Watched {
 impl TopicUse {
     pub fn new(replicas: Arc<ReplicaManager>) -> Self {
         let file = StateFile::new(&replicas.metadata.config(), replicas.metadata.cluster_id(), FILE);
-        Self { replicas, file, topics: Mutex::default() }
+        let wall = host::clock::now();
+        Self {
+            replicas,
+            file,
+            topics: Mutex::default(),
+            last_wall: Mutex::new(wall),
+            start_not_before: Mutex::new(wall),
+        }
     }
 
     /// Restores the times of earlier runs. `clean_epoch` is the epoch of the last process that has run as this broker,
@@ -90,6 +104,8 @@ impl TopicUse {
         let clocks = Clocks::read();
         let mut topics = self.topics.lock();
         for SavedTopic { assignment, times, .. } in content.topics {
+            let mut not_before = self.start_not_before.lock();
+            *not_before = (*not_before).max(times.watched_since).max(times.last_write).max(times.last_read);
             let mut watched = Watched {
                 assignment: assignment.cast_unsigned(),
                 replicas: 0,
@@ -123,7 +139,10 @@ impl TopicUse {
 
     /// Saves the times for the last time. Call it once no client is served any more.
     pub async fn close(&self) {
-        self.save(&self.collect(), self.replicas.metadata.epoch()).await;
+        // Times that are saved with a clock in the past would look old once the clock is right again.
+        let is_clock_behind = is_clock_behind(*self.start_not_before.lock());
+        let final_epoch = if is_clock_behind { BrokerEpoch(-1) } else { self.replicas.metadata.epoch() };
+        self.save(&self.collect(), final_epoch).await;
     }
 
     async fn save(&self, topics: &Topics, final_epoch: BrokerEpoch) -> bool {
@@ -166,10 +185,13 @@ impl TopicUse {
         let mut topics = self.topics.lock();
         let published = self.replicas.metadata.published();
         let image = &published.image;
+        // If the clock was ahead at the start, the stop before it has counted as longer than it was.
+        let last_wall = std::mem::replace(&mut *self.last_wall.lock(), host::clock::now());
+        let was_set_back = is_clock_behind(last_wall);
         topics.retain(|id, watched| {
             let Some(topic) = image.topic_by_id(*id) else { return false };
             let assignment = assignment_of(topic);
-            if watched.assignment != assignment {
+            if watched.assignment != assignment || was_set_back {
                 watched.assignment = assignment;
                 watched.since = uptime();
             }
@@ -193,6 +215,11 @@ impl TopicUse {
         }
         topics.clone()
     }
+}
+
+/// Returns true if the wall clock is far behind a time that it has shown before.
+fn is_clock_behind(shown: Timestamp) -> bool {
+    shown.ms_since(host::clock::now()) > CLOCK_TOLERANCE_MS
 }
 
 /// Returns a checksum of the brokers that have each partition. Their order, which only names the preferred leader, does

@@ -93,6 +93,19 @@ fn a_start_with_a_clock_in_the_past_makes_no_topic_look_older() {
 }
 
 #[test]
+fn a_clock_that_is_wrong_at_a_start_or_a_stop_adds_no_watched_time() {
+    let lab = Lab::start();
+    lab.create("t", 1, &[1, 2], &[]);
+    restart_days_later(&lab, 1, 400);
+    lab.node(1).shift_wall_clock(-400 * DAY_MS);
+    assert_eq!(days(&lab, 1)[0], Some(0), "ahead at the start");
+
+    restart_days_later(&lab, 2, -400);
+    restart_days_later(&lab, 2, 400);
+    assert_eq!(days(&lab, 2)[0], Some(0), "behind at the stop");
+}
+
+#[test]
 fn the_watch_begins_anew_when_a_replica_leaves() {
     let lab = Lab::start();
     lab.create("t", 1, &[1, 2, 3], &[]);
