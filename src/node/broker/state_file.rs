@@ -74,6 +74,8 @@ impl StateFile {
             return Ok(false);
         }
         host::fs::write_whole(&self.path, &content)?;
+        // The directory may be open to other accounts. If the mode cannot be changed, health already reports that.
+        let _ = host::fs::close_to_others(&self.path);
         Ok(true)
     }
 }
