@@ -1,6 +1,6 @@
 //! `kafka-consumer-groups` (`ConsumerGroupCommand`).
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
 use tools::queries::{self, DescribedGroup};
 
@@ -77,6 +77,12 @@ struct Reset {
 impl Groups {
     pub async fn run(self) -> Result<String> {
         if self.delete {
+            // Kafka's tool takes no patterns, but `group delete` does unless a group has exactly that name.
+            if let Some(name) = self.group.as_ref().filter(|name| name.contains(['*', '?'])) {
+                let mut cluster = wait_for(&self.bootstrap.options()).await?;
+                let exists = queries::find_group(&mut cluster, name).await?.is_some();
+                ensure!(exists, "group {name} does not exist; for patterns, see `ottla group delete --help`");
+            }
             return Command::new("group delete").operands(self.group).run(&self.bootstrap).await;
         }
         if self.reset_offsets {

@@ -206,6 +206,7 @@ fn the_console_clients_write_and_read() {
             ("kafka-consumer-groups $B --group g --reset-offsets --topic t --shift-by -2 --execute", Ok("")),
             (lag, Ok("t 3\n")),
             ("kafka-consumer-groups $B --group g --delete --topic t", Err("--topic")),
+            ("kafka-consumer-groups $B --group '*' --delete", Err("group * does not exist")),
             ("kafka-consumer-groups $B --group g --delete", Ok("")),
             ("kafka-console-producer $B --topic t --property ignore.error=true", Err("ignore.error is not supported")),
         ],
