@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use client::cluster::Cluster;
 use model::ErrorCode;
-use model::acl::Acl;
+use model::acl::{Acl, AclPermissionType};
 
 use crate::changes::Changes;
 use crate::connect::command_line;
@@ -73,6 +73,10 @@ impl Leftovers {
             }
             let command = command_line(cluster, &format!("user delete --purge {}", shell_word(user)));
             changes.warn(Some(format!("a new user {user} would inherit these; `{command}` deletes them")));
+            if left.acls.iter().any(|acl| acl.permission_type == AclPermissionType::Deny) {
+                let effect = "that also lifts the denials for clients that log in under this name by other means";
+                changes.warn(Some(format!("user {user}: {effect}, such as a certificate")));
+            }
         }
     }
 

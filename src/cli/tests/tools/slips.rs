@@ -52,6 +52,8 @@ async fn a_deleted_user_leaves_its_acls_and_quotas_only_without_purge() {
     assert!(["User:alice", "User:*", "user alice"].iter().all(|part| kept.contains(part)), "{kept}");
     shell.fails("ottla user delete alice absent --purge", "there is no user absent");
     shell.ok("ottla user list alice");
+    shell.ok("ottla acl add --deny-principal User:alice --topic t --operation Write");
+    shell.until("ottla user delete alice --dry-run 2>&1", |it| it.contains("also lifts the denials"));
     shell.running.stop().await.unwrap();
 }
 
