@@ -41,7 +41,7 @@ fn check(mut settings: Settings) -> Result<()> {
     config::resolve_providers(&mut settings, &WithoutSecrets)?;
     // The stand-in serves for a password that another setting requires, but not for a number or a URL. Those are
     // better left out. So the settings pass if they are valid in either form.
-    if check_known(&settings).is_ok() {
+    if problems(&settings).is_empty() {
         return Ok(());
     }
     let unknown =
@@ -50,18 +50,31 @@ fn check(mut settings: Settings) -> Result<()> {
         tracing::info!("these settings read a secret, and are left out: {}", unknown.join(", "));
     }
     settings.retain(|key, _| !unknown.contains(key));
-    check_known(&settings)
+    let mut mistakes = problems(&settings);
+    // Leaving a setting out can cause a problem of its own, such as "set ottla.remote.storage.url".
+    mistakes.retain(|problem| !unknown.iter().any(|key| problem.contains(key.as_str())));
+    ensure!(mistakes.is_empty(), "{}", mistakes.join("; "));
+    Ok(())
 }
 
-fn check_known(settings: &Settings) -> Result<()> {
-    let mut invalid = Vec::new();
+/// Returns the reasons for which a node would refuse the settings.
+fn problems(settings: &Settings) -> Vec<String> {
+    let mut problems = Vec::new();
     for finding in config::lint(&Vec::from_iter(settings.clone()), &WithoutSecrets) {
         if finding.kind == FindingKind::Invalid {
             let prefix = finding.key.map(|key| format!("{key}: ")).unwrap_or_default();
-            invalid.push(prefix + &finding.message);
+            problems.push(prefix + &finding.message);
         }
     }
-    ensure!(invalid.is_empty(), "{}", invalid.join("; "));
+    if problems.is_empty()
+        && let Err(error) = check_as_node(settings)
+    {
+        problems.push(format!("{error:#}"));
+    }
+    problems
+}
+
+fn check_as_node(settings: &Settings) -> Result<()> {
     broker::check_values(&NodeConfig::from_settings(settings.clone())?)
 }
 
@@ -84,6 +97,9 @@ mod tests {
         for lines in [
             "ssl.keystore.location=/absent\nssl.keystore.password=${dir:/absent:password}",
             "log.retention.hours=${env:FROM_A_SECRET}",
+            "remote.log.storage.system.enable=true\nottla.remote.storage.url=${env:FROM_A_SECRET}\n\
+             controller.quorum.bootstrap.servers=127.0.0.1:9093,127.0.0.2:9093,127.0.0.3:9093",
+            "group.consumer.session.timeout.ms=120000\ngroup.consumer.max.session.timeout.ms=${env:FROM_A_SECRET}",
             "ottla.schema.registry.url=${env:FROM_A_SECRET}\nottla.mirror.secret=${dir:/absent:secret}",
             "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nsuper.users=${env:FROM_A_SECRET}",
         ] {
