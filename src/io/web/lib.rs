@@ -33,7 +33,7 @@ use hyper::service::service_fn;
 use hyper::{Method, Response};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 
 pub use hyper::StatusCode;
 pub use pieces::Pieces;
@@ -279,16 +279,22 @@ pub async fn answer(
     is_on_loopback: bool,
     pages: Arc<dyn Pages>,
 ) -> hyper::Result<()> {
-    let service = service_fn(|request| respond(request, is_on_loopback, pages.clone()));
+    let holds_memory = watch::Sender::new(false);
+    let service = service_fn(|request| respond(request, is_on_loopback, pages.clone(), holds_memory.clone()));
     let mut server = http1::Builder::new();
     server.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT);
-    server.serve_connection(TokioIo::new(connection), service).await
+    tokio::select! {
+        biased;
+        result = server.serve_connection(TokioIo::new(connection), service) => result,
+        () = pieces::stalled(&holds_memory) => Ok(()),
+    }
 }
 
 async fn respond(
     request: hyper::Request<Incoming>,
     is_on_loopback: bool,
     pages: Arc<dyn Pages>,
+    holds_memory: watch::Sender<bool>,
 ) -> Result<Response<Pieces>, Infallible> {
     let accepted = request.headers().get(ACCEPT_ENCODING).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let accepts_gzip = accepted.contains("gzip");
@@ -315,6 +321,7 @@ async fn respond(
     if is_compressed {
         body = host::task::blocking(move || body.compressed()).await.unwrap_or_default();
     }
+    body.holds_memory = Some(holds_memory);
     let mut response = Response::new(body);
     *response.status_mut() = page.status;
     let headers = response.headers_mut();

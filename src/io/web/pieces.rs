@@ -5,12 +5,17 @@ use std::convert::Infallible;
 use std::io::Write as _;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use host::memory::Reservation;
 use hyper::body::{Body, Frame, SizeHint};
+use tokio::sync::watch;
+
+/// How long a client may stop reading a body that holds reserved memory. Other clients may be waiting for that memory.
+const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The unsent part of a body.
 #[derive(Debug, Default)]
@@ -18,6 +23,20 @@ pub struct Pieces {
     pieces: VecDeque<Bytes>,
     bytes: usize,
     memory: Option<Reservation>,
+    /// Tells the connection after each piece whether the rest of the body still holds memory.
+    pub(crate) holds_memory: Option<watch::Sender<bool>>,
+}
+
+/// Returns once a body has held memory for [`STALL_TIMEOUT`] without sending a piece.
+pub(crate) async fn stalled(holds_memory: &watch::Sender<bool>) {
+    let mut changes = holds_memory.subscribe();
+    loop {
+        // Ignore the result: the sender is still there.
+        let _ = changes.wait_for(|holds| *holds).await;
+        if host::task::timeout(STALL_TIMEOUT, changes.changed()).await.is_err() {
+            return;
+        }
+    }
 }
 
 impl Pieces {
@@ -69,6 +88,9 @@ impl Body for Pieces {
         body.bytes -= piece.len();
         if let Some(memory) = &mut body.memory {
             memory.shrink_to(body.bytes);
+            if let Some(holds_memory) = &body.holds_memory {
+                holds_memory.send_replace(body.bytes > 0);
+            }
         }
         Poll::Ready(Some(Ok(Frame::data(piece))))
     }

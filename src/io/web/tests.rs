@@ -2,6 +2,7 @@
 
 use std::io::Read;
 use std::sync::Arc;
+use std::time::Duration;
 
 use flate2::read::GzDecoder;
 use host::clock::monotonic;
@@ -173,5 +174,23 @@ async fn a_page_in_pieces_holds_its_memory_until_it_is_sent() {
             GzDecoder::new(&compressed[..]).read_to_end(&mut body).unwrap();
         }
         assert!(body == numbered_pieces().concat().as_bytes(), "{encoding}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_that_stops_reading_loses_the_memory_of_its_page_and_a_slow_one_does_not() {
+    let budget = Budget::new(1_000_000);
+    let request = async || {
+        let (mut client, server) = tokio::io::duplex(100);
+        host::task::spawn(crate::answer(server, true, Arc::new(LongPages(budget.clone()))));
+        client.write_all(b"GET / HTTP/1.1\r\nConnection: close\r\n\r\n").await.unwrap();
+        host::task::timeout(Duration::from_secs(11), client.read_u8()).await.unwrap().unwrap();
+        client
+    };
+    let _stopped = request().await;
+    let mut slow = request().await;
+    for _ in 0..20 {
+        slow.read_exact(&mut vec![0; 50_000]).await.unwrap();
+        host::task::sleep(Duration::from_secs(5)).await;
     }
 }
