@@ -42,6 +42,9 @@ Below 1 GiB, the fixed receive buffer slows down a producer on a long link. If y
 The page cache fills any limit without harm, so the usage that a container reports says little. Compare
 `ottla_memory_unreclaimable_bytes` with `ottla_memory_limit_bytes` instead. At four fifths, `ottla cluster health` and
 the alert `MemoryRunningOut` warn. The warning affects neither readiness nor `ottla broker can-stop`.
+
+With cgroup v1, the figure includes the kernel's caches of inodes and directories, although the kernel can drop them. If
+`process_resident_memory_bytes` is far lower, look at `memory.kmem.usage_in_bytes` before you raise the limit.
 ";
 
 pub(super) fn page() -> String {
