@@ -92,9 +92,9 @@ impl ConnectionCounts {
 pub struct ResponseMemory(pub(crate) Arc<Registry>);
 
 impl ResponseMemory {
-    /// Returns true while [`crate::Limits::response_bytes`] is exceeded.
-    pub fn is_exhausted(&self) -> bool {
-        self.0.response_bytes.load(Relaxed) > self.0.max_response_bytes()
+    /// Returns by how many bytes [`crate::Limits::response_bytes`] is exceeded.
+    pub fn excess_bytes(&self) -> u64 {
+        self.0.response_bytes.load(Relaxed).saturating_sub(self.0.max_response_bytes())
     }
 }
 

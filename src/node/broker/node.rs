@@ -172,10 +172,14 @@ impl Node {
         self.me.upgrade()
     }
 
-    /// Makes long responses wait while this memory is exhausted.
+    /// Makes long responses wait while this memory is exhausted. Records from remote storage do not count: they have a
+    /// larger pool of their own, and slow consumers keep it full for as long as they replay.
     pub fn watch_response_memory(&self, memory: &net::ResponseMemory) {
-        self.admission.forwarded.watch(memory.clone());
-        self.admission.others.watch(memory.clone());
+        for admission in [&self.admission.forwarded, &self.admission.others] {
+            let memory = memory.clone();
+            let replicas = self.replicas.clone();
+            admission.watch(move || memory.excess_bytes() > replicas.reads.remote_memory_bytes() as u64);
+        }
     }
 
     /// Returns `node.id`.

@@ -125,6 +125,11 @@ pub struct Reads {
 }
 
 impl Reads {
+    /// Returns the memory that is reserved for records from remote storage, including those in unsent responses.
+    pub fn remote_memory_bytes(&self) -> usize {
+        self.remote.reserved_bytes()
+    }
+
     /// Reads a replica, whatever its role. Waits for neither a busy disk nor remote storage.
     pub fn read(&self, partition: &Arc<Partition>, wanted: &Wanted) -> Read {
         let log = partition.log();

@@ -4,7 +4,6 @@
 
 use std::sync::OnceLock;
 
-use net::ResponseMemory;
 use tokio::sync::Semaphore;
 use wire::{ApiKey, EncodedResponse, ServeResult, Work};
 
@@ -28,7 +27,7 @@ pub struct Admission {
     /// behind the listings that tools ask for.
     metadata: Listings,
     other_listings: Listings,
-    response_memory: OnceLock<ResponseMemory>,
+    is_memory_exhausted: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
 }
 
 impl Default for Admission {
@@ -37,21 +36,21 @@ impl Default for Admission {
             entries: Semaphore::new(MAX_ENTRIES as usize),
             metadata: Listings::default(),
             other_listings: Listings::default(),
-            response_memory: OnceLock::new(),
+            is_memory_exhausted: OnceLock::new(),
         }
     }
 }
 
 impl Admission {
-    /// Sets the response memory to watch: listings wait while it is exhausted. Later calls have no effect.
-    pub fn watch(&self, memory: ResponseMemory) {
-        self.response_memory.get_or_init(|| memory);
+    /// Makes listings wait while the memory for responses is exhausted. Later calls have no effect.
+    pub fn watch(&self, is_memory_exhausted: impl Fn() -> bool + Send + Sync + 'static) {
+        self.is_memory_exhausted.get_or_init(|| Box::new(is_memory_exhausted));
     }
 
     /// Waits for a turn in the queue of listings, and then builds a response that may be long.
     pub async fn run_listing(&self, api: ApiKey, work: Work<'_, FileSlice>) -> ServeResult<FileSlice> {
         let listings = if api == ApiKey::Metadata { &self.metadata } else { &self.other_listings };
-        let is_memory_exhausted = || self.response_memory.get().is_some_and(ResponseMemory::is_exhausted);
+        let is_memory_exhausted = || self.is_memory_exhausted.get().is_some_and(|is_exhausted| is_exhausted());
         Box::pin(listings.run(is_memory_exhausted, work)).await
     }
 

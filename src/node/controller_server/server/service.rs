@@ -23,7 +23,8 @@ impl ControllerService {
     /// Starts to accept connections on the controller's listeners.
     pub fn serve(controller: Arc<ControllerNode>, listeners: Listening) -> Server {
         let server = listeners.serve(Arc::new(Self(controller.clone())));
-        controller.admission.watch(server.response_memory());
+        let memory = server.response_memory();
+        controller.admission.watch(move || memory.excess_bytes() > 0);
         let listeners = &controller.config.listeners;
         if listeners.controller_names.iter().any(|name| listeners.protocol(name).has_sasl()) {
             host::task::spawn(close_revoked_logins(controller.scram_logins.clone(), controller.images.clone()));

@@ -133,6 +133,10 @@ impl RemoteReads {
         Self { metadata, partitions, remote, outcomes, memory, quota: Mutex::new(quota), next_warning, searches }
     }
 
+    pub fn reserved_bytes(&self) -> usize {
+        self.memory.reserved_bytes()
+    }
+
     /// Returns records that include the fetch offset, if they have been read. Otherwise starts to read them, unless the
     /// quota is exceeded, too many reads are running, or the read is optional and memory is scarce. Does not block.
     pub fn poll(

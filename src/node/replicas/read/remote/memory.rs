@@ -44,6 +44,10 @@ impl ReadMemory {
         Self { budget: Budget::new(bytes), line: Default::default(), waiting: AtomicUsize::new(0) }
     }
 
+    pub fn reserved_bytes(&self) -> usize {
+        self.budget.capacity() - self.budget.free_bytes()
+    }
+
     /// Returns the number of reads that wait for memory.
     pub fn waiting(&self) -> usize {
         self.waiting.load(Relaxed)
@@ -145,6 +149,7 @@ mod tests {
             unsent.push(records);
         }
         assert_eq!(unsent.len(), 10);
+        assert_eq!(memory.reserved_bytes(), 22 * MIB + 10 * OUTCOME_BYTES);
         unsent.pop();
         assert!(timeout(SECOND, read(&memory, &outcomes, MIB)).await.is_ok());
     }
