@@ -73,7 +73,11 @@ pub async fn drain(visit: &mut Visit<'_>) -> Result<Action, Failure> {
     }
     let uncordon = link("/configure", &[("type", "broker"), ("name", broker), ("key", "cordoned.log.dirs")]);
     let meanwhile = html! {
-        p { "Do not stop broker " (id) " yet. It is needed until all its replicas have moved." }
+        @if is_running {
+            p { "Do not stop broker " (id) " yet. It is needed until all its replicas have moved." }
+        } @else {
+            p { "Broker " (id) " is down and not cordoned: new topics may use it until it is unregistered." }
+        }
         @if cordons { p { "It stays cordoned, even if you cancel, until you " a href=(uncordon) { "end the cordon" } "." } }
     };
     Ok(Action {
