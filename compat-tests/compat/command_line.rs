@@ -23,7 +23,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// The names of groups and transactional ids. Their hashes are consecutive, so each has a coordinator of its own.
 const NAMES: [&str; 3] = ["id-a", "id-b", "id-c"];
 /// The commands without `--dry-run` that do not just read a cluster.
-const NOT_READING: [&str; 9] = [
+const NOT_READING: [&str; 10] = [
     "mirror delete",
     "mirror pause",
     "mirror promote",
@@ -33,6 +33,7 @@ const NOT_READING: [&str; 9] = [
     "check-config",
     "log dump",
     "log verify",
+    "profile list",
 ];
 
 /// What a command must say about its result.
