@@ -170,8 +170,10 @@ fn a_commit_larger_than_a_batch_is_rejected() {
     commit(&mut script, committing(&"x".repeat(40_000), 5));
     expect![[r#"
         > commit
+        < ReportLargeCommit("g")
         < Response { to: Token(9), body: OffsetCommit(Err(UNKNOWN_SERVER_ERROR)) }
         > commit
+        < ReportLargeCommit("g")
         < Response { to: Token(9), body: OffsetCommit(Err(UNKNOWN_SERVER_ERROR)) }
     "#]]
     .assert_eq(&transcript(&mut script));
