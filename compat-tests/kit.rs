@@ -20,6 +20,7 @@ pub mod process;
 pub mod programs;
 pub mod properties;
 pub mod proxy;
+pub mod python;
 pub mod remote_store;
 pub mod scratch;
 pub mod secure;

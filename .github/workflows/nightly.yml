@@ -43,6 +43,12 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/setup-java@v5
+        with: { distribution: temurin, java-version: 25 }
+      - uses: actions/setup-node@v6
+        with: { node-version: 26 }
+      - uses: actions/setup-python@v6
+        with: { python-version-file: .python-version }
       - run: rustup toolchain install
       # Power cuts, containers and installations need root.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" cargo x test --all --part "$PART"

@@ -81,7 +81,7 @@ way_tarball() {
 
 way_wheel() {
     python3 -m venv venv
-    venv/bin/pip install --quiet --disable-pip-version-check "$packages"/ottla-*.whl pytest==9.0.2
+    venv/bin/pip install --quiet --disable-pip-version-check "$packages"/ottla-*.whl pytest==9.2.0
     serves venv/bin/ottla
     cp "$here/test_fixtures.py" .
     venv/bin/pytest --quiet --strict-markers test_fixtures.py

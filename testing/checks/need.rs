@@ -20,6 +20,7 @@ pub enum Need {
     Kcat,
     /// A JDK and Maven, for Apache Kafka, its tools and its clients
     Java,
+    /// The version in `.python-version`, for clients from PyPI
     Python,
     Node,
     Go,
@@ -58,10 +59,10 @@ impl Need {
         match self {
             Self::Kcat => &[("kcat", "kcat")],
             Self::Java => {
-                &[("java", "openjdk-17-jdk-headless"), ("javac", "openjdk-17-jdk-headless"), ("mvn", "maven")]
+                &[("java", "openjdk-25-jdk-headless"), ("javac", "openjdk-25-jdk-headless"), ("mvn", "maven")]
             }
-            Self::Python => &[("python3", "python3"), ("pip3", "python3-pip")],
-            Self::Node => &[("npm", "npm")],
+            Self::Python => &[("python3.14", "python3.14"), ("pip3", "python3-pip")],
+            Self::Node => &[("node", "nodejs"), ("npm", "npm")],
             Self::Go => &[("curl", "curl"), ("unzip", "unzip")],
             Self::Librdkafka => &[
                 ("c++", "g++"),
@@ -173,7 +174,7 @@ pub fn install(needs: &BTreeSet<Need>) -> Result<()> {
     ensure!(packages.is_empty(), "these Debian packages, or their equivalents, are missing: {}", packages.join(" "));
     needs.iter().flat_map(|need| need.environments()).try_for_each(|environment| environment.install())?;
     if needs.contains(&Need::Go) && !Need::Go.is_met() {
-        ensure!(go::download()?, "Go 1.26 or newer is missing, and cannot be downloaded from the Go module proxy");
+        ensure!(go::download()?, "Go 1.27 or newer is missing, and cannot be downloaded from the Go module proxy");
     }
     if needs.contains(&Need::CargoDeny) && !Need::CargoDeny.is_met() {
         println!("installing cargo-deny {CARGO_DENY}");

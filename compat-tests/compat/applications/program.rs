@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::Result;
 
 use crate::kit::cache::{cached, run};
-use crate::kit::{jars, paths};
+use crate::kit::{jars, paths, python};
 
 /// Name and content of a source file.
 type File = (&'static str, &'static str);
@@ -21,6 +21,7 @@ const FLINK: &[File] = &[
     ("Copy.java", include_str!("../../applications/flink/Copy.java")),
 ];
 const QUIX: &[File] = &[
+    python::VERSION,
     ("requirements.txt", include_str!("../../applications/quix/requirements.txt")),
     ("copy_topic.py", include_str!("../../applications/quix/copy_topic.py")),
 ];
@@ -56,13 +57,8 @@ pub fn flink() -> Result<Command> {
 }
 
 pub fn quix() -> Result<Command> {
-    let dir = cached("application-quix", QUIX, |dir| {
-        let mut pip = Command::new("python3");
-        pip.args(["-m", "pip", "install", "--quiet", "--no-deps", "--only-binary", ":all:"]);
-        pip.args(["--target", "packages", "--requirement", "requirements.txt"]);
-        run(pip, dir).map(drop)
-    })?;
-    let mut python = Command::new("python3");
+    let dir = cached("application-quix", QUIX, |dir| python::install(dir, "requirements.txt", "packages"))?;
+    let mut python = python::python();
     python.env("PYTHONPATH", dir.join("packages")).arg(dir.join("copy_topic.py"));
     Ok(python)
 }

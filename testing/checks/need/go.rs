@@ -8,13 +8,13 @@ use anyhow::{Result, bail};
 use crate::{paths, shell};
 
 /// The oldest Go version that can build the Go programs in `compat-tests`. Their `go.mod` files require it.
-const OLDEST: (u32, u32) = (1, 26);
+const OLDEST: (u32, u32) = (1, 27);
 
 /// The version to download. It comes from the Go module proxy, where `go` itself gets its toolchains.
-const VERSION: &str = "1.26.8";
-const MODULE: &str = "golang.org/toolchain@v0.0.1-go1.26.8.linux-amd64";
-const URL: &str = "https://proxy.golang.org/golang.org/toolchain/@v/v0.0.1-go1.26.8.linux-amd64.zip";
-const SHA256: &str = "30c2b1bf7dcc88d3eb0a1364e47ddd9128edb3110a30e8a0ef61cd5856b31de7";
+const VERSION: &str = "1.27.5";
+const MODULE: &str = "golang.org/toolchain@v0.0.1-go1.27.5.linux-amd64";
+const URL: &str = "https://proxy.golang.org/golang.org/toolchain/@v/v0.0.1-go1.27.5.linux-amd64.zip";
+const SHA256: &str = "4759eb3a2fe575e774414e1d470f4ba6306dabcd41721064d788ef09836a1476";
 
 /// A Go module whose `go.mod` requires a recent version of Go. Go 1.21 or later downloads the required toolchain when
 /// run in this module's directory.

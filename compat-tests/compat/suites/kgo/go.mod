@@ -1,8 +1,6 @@
 module ottla/suite
 
-go 1.26.0
-
-toolchain go1.26.8
+go 1.27.0
 
 require github.com/twmb/franz-go v1.22.3
 
