@@ -2,7 +2,7 @@
 #   docker build -f docker/Dockerfile -t ottla:0.6.0 .                         the program and CA certificates
 #   docker build -f docker/Dockerfile --target kafka -t ottla-kafka:0.6.0 .    takes the place of apache/kafka
 # The target `kerberos` is like `kafka`, with a program that is linked to Debian's libraries and has Kerberos.
-FROM docker.io/library/rust:1.95.0-bookworm AS build
+FROM docker.io/library/rust:1.100.1-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends musl-tools && rm -rf /var/lib/apt/lists/*
 WORKDIR /build
 COPY . .
@@ -39,7 +39,7 @@ FROM kafka-files AS kafka
 COPY --from=program /ottla /usr/local/bin/ottla
 COPY --from=program /licenses /licenses
 
-FROM docker.io/library/rust:1.95.0-bookworm AS build-kerberos
+FROM docker.io/library/rust:1.100.1-bookworm AS build-kerberos
 WORKDIR /build
 COPY . .
 RUN { [ ! -d .git ] || mkdir -p .git/objects; } && cargo x dist --native --kerberos tarball \

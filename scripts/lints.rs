@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use anyhow::Result;
-use checks::need::environment::{LINTERS, PYTHON_LINTERS, RUST_FOR_MACOS};
+use checks::need::environment::{LINTERS, PYTHON_LINTERS};
 use checks::{Need, Tally, need, paths, shell};
 
 /// The Python programs that are linted and type-checked, and the tests that are only linted.
@@ -59,11 +59,8 @@ pub fn scripts() -> Result<Tally> {
 /// Type-checks the program and its tests for macOS. Nothing is linked, so the C libraries are not compiled.
 pub fn macos() -> Result<Tally> {
     let args = ["check", "--quiet", "--locked", "--workspace", "--all-targets", "--target", MACOS];
+    shell::output(shell::program("rustup", &["target", "add", MACOS])?)?;
     let mut cargo = shell::cargo(&args)?;
-    if !shell::program("rustup", &["target", "add", MACOS])?.output().is_ok_and(|it| it.status.success()) {
-        RUST_FOR_MACOS.install()?;
-        cargo = RUST_FOR_MACOS.command("cargo", &args)?;
-    }
     cargo.env("CC_aarch64_apple_darwin", "true").env("AR_aarch64_apple_darwin", "true");
     cargo.env("CARGO_TARGET_DIR", paths::target()?.join("macos"));
     cargo.env("CARGO_TARGET_AARCH64_APPLE_DARWIN_RUSTFLAGS", "--deny warnings");

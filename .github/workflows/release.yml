@@ -23,13 +23,19 @@ jobs:
       - run: cargo x dist
       - name: The package with Kerberos, for Debian 12 and newer
         run: |
-          docker run --rm --volume "$PWD:/build" --workdir /build --env CARGO_TARGET_DIR=/out rust:1.95.0-bookworm sh -ec '
+          docker run --rm --volume "$PWD:/build" --workdir /build --env CARGO_TARGET_DIR=/out rust:1.100.1-bookworm sh -ec '
             git config --global --add safe.directory /build
             cargo x dist --native --kerberos deb
             /out/release/ottla run --topic greetings -- true
             cp -r /out/packages/* target/packages/'
       - name: The program serves
         run: target/"$(uname -m)"-unknown-linux-musl/dist/ottla run --nodes 3 --topic greetings -- true
+      - uses: actions/setup-java@v5
+        with: { distribution: temurin, java-version: 25 }
+      - uses: actions/setup-node@v6
+        with: { node-version: 26 }
+      - uses: actions/setup-python@v6
+        with: { python-version-file: .python-version }
       - name: The static program passes the compat suite
         if: runner.arch == 'X64'
         run: |

@@ -20,6 +20,6 @@ fi
 
 podman import --quiet "$cache/slim.tar" docker.io/library/debian:bookworm-slim
 podman import --quiet "$cache/systemd.tar" localhost/debian-with-systemd
-podman import --quiet "$cache/rust.tar" docker.io/library/rust:1.95.0-bookworm \
+podman import --quiet "$cache/rust.tar" docker.io/library/rust:1.100.1-bookworm \
     --change "ENV CARGO_HOME=$CARGO_HOME" --change "ENV RUSTUP_HOME=$RUSTUP_HOME" \
     --change "ENV PATH=$CARGO_HOME/bin:/usr/sbin:/usr/bin:/sbin:/bin"

@@ -335,13 +335,6 @@ pub fn api_versions(address: SocketAddr) -> Result<Vec<(i16, i16, i16)>> {
     if head.get(..6) != Some(&[0, 0, 0, 1, 0, 0]) {
         bail!("the ApiVersions response has a wrong correlation id or an error code: {head:?}");
     }
-    let number = |pair: &[u8]| i16::from_be_bytes(pair.try_into().unwrap_or_default());
-    Ok(rows
-        .chunks_exact(6)
-        .map(|row| {
-            let mut numbers = row.chunks_exact(2).map(number);
-            let mut next = || numbers.next().unwrap_or_default();
-            (next(), next(), next())
-        })
-        .collect())
+    let numbers = Vec::from_iter(rows.as_chunks().0.iter().copied().map(i16::from_be_bytes));
+    Ok(numbers.as_chunks().0.iter().map(|&[key, oldest, newest]| (key, oldest, newest)).collect())
 }

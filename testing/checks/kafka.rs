@@ -79,7 +79,9 @@ fn without_comments(text: &str) -> String {
             '/' if !quoted && chars.peek() == Some(&'/') => commented = true,
             _ => {}
         }
-        plain.extend(Some(character).filter(|_| !commented));
+        if !commented {
+            plain.push(character);
+        }
     }
     plain
 }

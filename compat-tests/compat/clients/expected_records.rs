@@ -62,7 +62,7 @@ pub fn check(client: &Client, scenario: &str, stored: &[Vec<StoredBatch>]) -> Re
             Ok(())
         }
         "large" => {
-            let values = [b'a', b'b', b'c'].map(|letter| vec![letter; 990_000]);
+            let values = b"abc".map(|letter| vec![letter; 990_000]);
             check_only(2, &values.map(|value| Expected { value: Some(value), ..Expected::default() }))
         }
         "batches" => {

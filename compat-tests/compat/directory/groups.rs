@@ -257,8 +257,8 @@ fn committed(connection: &mut Connection, group: &str) -> Result<Vec<String>> {
             let text = part.metadata.as_ref().map_or("", |text| text.trim());
             lines.push(format!(
                 "{} {}-{}: {} epoch {} error {} {text}",
-                &*group.group_id,
-                &*topic.name,
+                *group.group_id,
+                *topic.name,
                 part.partition_index,
                 part.committed_offset,
                 part.committed_leader_epoch,

@@ -1,6 +1,6 @@
 //! The Access page: lists the ACLs and explains the authorizer's decisions.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::ErrorCode;
 use model::acl::AclOperation;
 use tools::queries::{self, ListedAcl, ToolError};
@@ -52,7 +52,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
 }
 
 /// Renders the fields that name an operation of a principal on a resource.
-pub fn fields(request: &Request) -> Markup {
+pub fn fields(request: &Request) -> Html {
     html! {
         (forms::field(request, "principal", "Principal", "User:alice"))
         (forms::choice(request, "operation", "Operation", &OPERATIONS.map(|name| (name, name))))
@@ -61,7 +61,7 @@ pub fn fields(request: &Request) -> Markup {
 }
 
 /// Explains the authorizer's decision for the operation entered in the form, if the form is complete.
-async fn decision(visit: &Visit<'_>, may_alter: bool) -> Result<Markup, ToolError> {
+async fn decision(visit: &Visit<'_>, may_alter: bool) -> Result<Html, ToolError> {
     let parameters = ["principal", "operation", "resource"].map(|name| Some((name, visit.request.parameter(name)?)));
     let [Some(principal), Some(operation), Some(resource)] = parameters else {
         if visit.request.parameter("operation").is_some() {

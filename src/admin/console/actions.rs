@@ -24,7 +24,7 @@ mod transactions;
 mod users;
 mod wording;
 
-use maud::Markup;
+use maud::Html;
 use tools::queries::Report;
 
 use crate::command::Command;
@@ -60,19 +60,19 @@ struct Action {
     /// The title and address of the page to continue with after the action, if that page differs from `back`.
     next: Option<(String, String)>,
     /// The input fields of the form, if there are any.
-    fields: Option<Markup>,
+    fields: Option<Html>,
     /// The command with its arguments, or why there can be none; `None` until the user has sent the form.
     command: Option<Result<Command, String>>,
     /// What the command acts on.
     identity: Identity,
     /// The values that the action changes, each as its name, its old value and its new value.
-    changes: Vec<(String, Markup, Markup)>,
+    changes: Vec<(String, Html, Html)>,
     /// A warning about effects that cannot be undone.
     warning: Option<String>,
     /// What the user must know once moves have started.
-    meanwhile: Option<Markup>,
+    meanwhile: Option<Html>,
     /// Renders the dry run across the whole page, above the form.
-    overview: Option<fn(&Report) -> Markup>,
+    overview: Option<fn(&Report) -> Html>,
     /// True if a field is secret, so that the form must be sent with POST.
     has_secret: bool,
 }
@@ -83,7 +83,7 @@ impl Action {
     }
 
     /// Returns the action's page with this content.
-    fn view(&self, content: Markup) -> View {
+    fn view(&self, content: Html) -> View {
         View::new(&self.title, self.section, content).under(&self.back.0, &self.back.1)
     }
 }

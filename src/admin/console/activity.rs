@@ -1,6 +1,6 @@
 //! The rebalance history of a group, and the clients that write to a topic. Apache Kafka's brokers record neither.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use tools::queries::{GroupEvent, ToolError, TopicProducer};
 
 use crate::failure::or_missing;
@@ -8,7 +8,7 @@ use crate::layout::table::Table;
 use crate::layout::{self, format};
 
 /// Renders the page section that lists a group's latest rebalance events, newest first.
-pub fn rebalances(events: Result<Vec<GroupEvent>, ToolError>) -> Markup {
+pub fn rebalances(events: Result<Vec<GroupEvent>, ToolError>) -> Html {
     let table = Table::<GroupEvent>::new("The coordinator has no rebalance history.")
         .text("Time", |it| format::time(it.time_ms))
         .text("Event", |it| html! { (it.reason) })
@@ -22,7 +22,7 @@ pub fn rebalances(events: Result<Vec<GroupEvent>, ToolError>) -> Markup {
 }
 
 /// Returns the section of a topic's page that lists its producers, the busiest first.
-pub fn producers(producers: Result<Vec<TopicProducer>, ToolError>) -> Markup {
+pub fn producers(producers: Result<Vec<TopicProducer>, ToolError>) -> Html {
     let table = Table::<TopicProducer>::new("No writes since the partition leaders started.")
         .text("Client", |it| html! { (it.client_id) })
         .text("Host", |it| html! { (it.host) })

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use metadata::history::{Cause, Change, ChangedPartition, LeaderAndIsr};
 use model::NodeId;
 use sorting::Collect as _;
@@ -80,7 +80,7 @@ pub fn table() -> Table<'static, VisibleChange> {
         .stacked()
 }
 
-fn partitions(shown: &VisibleChange) -> Markup {
+fn partitions(shown: &VisibleChange) -> Html {
     let listed: Vec<_> = shown.partitions.iter().filter_map(|i| shown.change.listed.get(*i)).collect();
     let (first, others) = listed.split_at(listed.len().min(SHOWN));
     // For a large change, the history lists only the first partitions, and stores just the number of the others. Show
@@ -105,7 +105,7 @@ fn partitions(shown: &VisibleChange) -> Markup {
     }
 }
 
-fn partition(it: &ChangedPartition) -> Markup {
+fn partition(it: &ChangedPartition) -> Html {
     let text = |state: &LeaderAndIsr| {
         let (leader, isr) = &**state;
         (if *leader == NodeId::NONE { String::new() } else { leader.to_string() }, ids(isr))
@@ -125,7 +125,7 @@ fn ids(nodes: &[NodeId]) -> String {
 }
 
 /// Renders `before → after`, or nothing if the value has not changed.
-fn difference(name: &str, before: Option<String>, after: &str) -> Markup {
+fn difference(name: &str, before: Option<String>, after: &str) -> Html {
     html! {
         @if before.as_deref() != Some(after) {
             " " span.quiet { (name) } " "

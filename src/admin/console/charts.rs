@@ -1,6 +1,6 @@
 //! The charts of the cluster, of a topic and of a group. All of them are sums over the brokers of the cluster.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::Timestamp;
 use telemetry::activity::{Activity, Consumption, INTERVAL_MS, MAX_SERIES, Points, Traffic};
 
@@ -17,7 +17,7 @@ const LATENCY: Unit = Unit { format: format::latency, base: 1000.0 };
 pub const REFRESH: Option<u8> = Some((INTERVAL_MS / 1_000) as u8);
 
 /// Renders the charts of the cluster. `beside` fills the last place of the grid.
-pub fn of_cluster(activity: &Activity, beside: Markup) -> Markup {
+pub fn of_cluster(activity: &Activity, beside: Html) -> Html {
     let points = activity.cluster();
     if points.is_empty() {
         return placeholder("The charts appear with the second sample, ten seconds after the start.");
@@ -41,7 +41,7 @@ pub fn of_cluster(activity: &Activity, beside: Markup) -> Markup {
 }
 
 /// Renders the charts of a topic. As in DescribeLogDirs, sizes are shown only to users who may describe the cluster.
-pub fn of_topic(activity: &Activity, name: &str, shows_size: bool) -> Markup {
+pub fn of_topic(activity: &Activity, name: &str, shows_size: bool) -> Html {
     let points = activity.topic(name);
     if points.is_empty() {
         return without_series("traffic", "topics");
@@ -56,7 +56,7 @@ pub fn of_topic(activity: &Activity, name: &str, shows_size: bool) -> Markup {
 }
 
 /// Renders the charts of a group.
-pub fn of_group(activity: &Activity, name: &str, visible_partitions: usize) -> Markup {
+pub fn of_group(activity: &Activity, name: &str, visible_partitions: usize) -> Html {
     let points: Points<Option<Consumption>> = activity.group(name, visible_partitions);
     if points.is_empty() {
         return without_series("lag or progress", "groups");
@@ -69,13 +69,13 @@ pub fn of_group(activity: &Activity, name: &str, visible_partitions: usize) -> M
     grid(activity, &times, &charts)
 }
 
-fn throughput(points: &Points<Option<Traffic>>) -> Markup {
+fn throughput(points: &Points<Option<Traffic>>) -> Html {
     let lines =
         [line("In", points, |it| Some(it.as_ref()?.bytes_in)), line("Out", points, |it| Some(it.as_ref()?.bytes_out))];
     chart("Throughput", BYTE_RATE, &times(points), &lines)
 }
 
-fn disk(points: &Points<Option<Traffic>>) -> Markup {
+fn disk(points: &Points<Option<Traffic>>) -> Html {
     chart("Disk", SIZE, &times(points), &[line("All replicas", points, |it| Some(it.as_ref()?.log_bytes))])
 }
 
@@ -88,7 +88,7 @@ fn line<T>(name: &'static str, points: &Points<T>, value: impl Fn(&T) -> Option<
 }
 
 /// Renders charts, and says which brokers and which time they cover.
-fn grid(activity: &Activity, times: &[Timestamp], charts: &Markup) -> Markup {
+fn grid(activity: &Activity, times: &[Timestamp], charts: &Html) -> Html {
     let since = times.first().copied().unwrap_or_default();
     let partial = activity.cluster().iter().filter(|(time, it)| *time >= since && it.is_partial).count();
     let silent = activity.silent();
@@ -105,11 +105,11 @@ fn grid(activity: &Activity, times: &[Timestamp], charts: &Markup) -> Markup {
     }
 }
 
-fn without_series(what: &str, kinds: &str) -> Markup {
+fn without_series(what: &str, kinds: &str) -> Html {
     let limit = format::count(MAX_SERIES);
     placeholder(&format!("No {what} was sampled in the last hour. Charts are kept for up to {limit} active {kinds}."))
 }
 
-fn placeholder(text: &str) -> Markup {
+fn placeholder(text: &str) -> Html {
     html! { section.card { (layout::empty(text)) } }
 }

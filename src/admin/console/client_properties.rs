@@ -1,7 +1,7 @@
 //! The file `client.properties` for the commands that the console suggests. The commands read their login from this
 //! file, which keeps the password out of the shell's history.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use tools::queries::Dialer;
 
 use crate::visit::Visit;
@@ -15,7 +15,7 @@ pub fn options(dialer: &Dialer) -> Vec<String> {
 }
 
 /// Renders the file for the current user, without the password. Renders nothing if commands need no such file.
-pub fn details(visit: &Visit<'_>) -> Markup {
+pub fn details(visit: &Visit<'_>) -> Html {
     let has_tls = visit.cluster.dialer().channel.tls.is_some();
     let protocol = match (visit.mechanism(), has_tls) {
         (None, false) => return html! {},

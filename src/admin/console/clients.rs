@@ -1,7 +1,7 @@
 //! The Clients page. It lists the connected clients, the bytes of each principal, the clients that were refused, the
 //! clients that create the most resources, and the metrics that clients push to this broker (KIP-714).
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use telemetry::clients::{ClientMetric, ClientReport};
 use tools::queries::{self, BusyClient, CONSOLE_CLIENT_ID, ConnectedClient, PrincipalTraffic};
 
@@ -101,7 +101,7 @@ async fn connected(visit: &mut Visit<'_>) -> Result<View, Failure> {
     Ok(View::new("Connected clients", "Clients", content).under("Clients", "/clients"))
 }
 
-fn principals(busiest: &[PrincipalTraffic]) -> Markup {
+fn principals(busiest: &[PrincipalTraffic]) -> Html {
     let name = |it: &PrincipalTraffic| {
         html! { a.name href=(link("/clients", &[("view", "connected"), ("name", &it.principal)])) { (it.principal) } }
     };
@@ -114,7 +114,7 @@ fn principals(busiest: &[PrincipalTraffic]) -> Markup {
     layout::card("Who has transferred the most since each broker started", table.all(busiest))
 }
 
-fn refusals(refused: &[(i32, queries::RecentRefusal)]) -> Markup {
+fn refusals(refused: &[(i32, queries::RecentRefusal)]) -> Html {
     let table = Table::<(i32, queries::RecentRefusal)>::new("No broker has refused a client since its start.")
         .text("Last time", |(_, it)| format::time(it.timestamp.0))
         .text("Client", |(_, it)| html! { (it.client_id) div.quiet { (it.principal) " " (it.address) } })
@@ -126,7 +126,7 @@ fn refusals(refused: &[(i32, queries::RecentRefusal)]) -> Markup {
     layout::card("Refused clients", table.all(refused))
 }
 
-fn creations(clients: &[BusyClient]) -> Markup {
+fn creations(clients: &[BusyClient]) -> Html {
     let table = Table::<BusyClient>::new("Nothing was created.")
         .text("Client", |it| html! { (it.client_id) @if it.is_storm { " " (layout::badge(Tone::Warn, "storm")) } })
         .text("Principal", |it| html! { (it.principal) })
@@ -140,7 +140,7 @@ fn creations(clients: &[BusyClient]) -> Markup {
     layout::card("Who created the most in the last ten minutes", table.all(clients))
 }
 
-fn name(client: &ClientReport) -> Markup {
+fn name(client: &ClientReport) -> Html {
     html! {
         a.name href=(link("/clients", &[("id", &client.id.to_string())])) { (client.info.client_id) }
         @if client.dropped > 0 { " " (layout::badge(Tone::Warn, "series dropped")) }

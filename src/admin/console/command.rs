@@ -1,7 +1,7 @@
 //! Builds the `ottla` command that a page runs or suggests. User input is only ever used as an option's value or as a
 //! positional argument, so it cannot add options.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use tools::queries::shell_word;
 
 use crate::client_properties;
@@ -77,7 +77,7 @@ impl Command {
     }
 
     /// Renders the command line, with what it needs to log in as the user of the visit.
-    pub fn offer(&self, visit: &Visit<'_>) -> Markup {
+    pub fn offer(&self, visit: &Visit<'_>) -> Html {
         html! {
             div.command {
                 span.quiet { "On the command line" } code { (self.line(visit)) } (client_properties::details(visit))
@@ -87,7 +87,7 @@ impl Command {
 
     /// Renders the command line, quoted for a shell. Each word is an element of its own, so that the browser does not
     /// break a line inside `--option`.
-    fn line(&self, visit: &Visit<'_>) -> Markup {
+    fn line(&self, visit: &Visit<'_>) -> Html {
         let address = ["-b".to_owned(), visit.console.listener.address.clone()];
         let connection = address.into_iter().chain(visit.cluster.dialer().origin.clone());
         let mut words = self.words(false);

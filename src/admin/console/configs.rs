@@ -1,7 +1,7 @@
 //! The page that shows the configurations of a topic, broker or group next to their defaults.
 
 use config::{Effect, Key, Scope, Update};
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::acl::AclOperation;
 use tools::queries::{self, ComparedConfig, ConfigResourceType, Resource, ToolError};
 
@@ -199,7 +199,7 @@ fn table<'a>(owner: &'a Owner<'a>, may_alter: bool) -> Table<'a, ComparedConfig>
 }
 
 /// Renders the value of a configuration.
-pub fn value(config: &ComparedConfig) -> Markup {
+pub fn value(config: &ComparedConfig) -> Html {
     if config.is_sensitive && is_plain_own_key(&config.key) {
         html! { span.quiet { "set, but only that broker's console shows it" } }
     } else if config.is_sensitive && !config.is_default {
@@ -209,7 +209,7 @@ pub fn value(config: &ComparedConfig) -> Markup {
     }
 }
 
-pub fn or_unset(key: &str, value: Option<&str>) -> Markup {
+pub fn or_unset(key: &str, value: Option<&str>) -> Html {
     value.map_or_else(|| html! { span.quiet { "not set" } }, |value| format::setting(key, value))
 }
 

@@ -1,6 +1,6 @@
 //! The metadata quorum: the controllers, and the brokers that replicate the metadata log as observers.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use tools::queries::{self, Quorum, QuorumNode, Role};
 
 use crate::charts;
@@ -20,7 +20,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
 
 /// Renders what is known while no controller describes the quorum. The request's own error is left out, because it
 /// names the healthy broker that has waited for a controller.
-fn without_controller(configured: &[String]) -> Markup {
+fn without_controller(configured: &[String]) -> Html {
     let text = html! {
         h2 { "No active controller responds" }
         p { "A majority of the voters must run and reach each other. Start the controllers that are down." }
@@ -34,7 +34,7 @@ fn without_controller(configured: &[String]) -> Markup {
     }
 }
 
-fn content(quorum: &Quorum) -> Markup {
+fn content(quorum: &Quorum) -> Html {
     let (observers, voters): (Vec<_>, Vec<_>) = quorum.nodes.iter().partition(|node| node.role == Role::Observer);
     let problems = queries::quorum_problems(quorum, &str::to_owned);
     html! {
@@ -60,7 +60,7 @@ fn content(quorum: &Quorum) -> Markup {
     }
 }
 
-fn table(nodes: &[&QuorumNode]) -> Markup {
+fn table(nodes: &[&QuorumNode]) -> Html {
     let caught_up = |node: &&QuorumNode| match node.lag_ms {
         Some(..1_000) => html! { "now" },
         Some(lag) => html! { (format::duration(lag)) " ago" },
@@ -99,7 +99,7 @@ mod tests {
                 controllers: Default::default(),
                 troubles: None,
             };
-            assert!(content(&quorum).0.contains(tone));
+            assert!(content(&quorum).into_string().contains(tone));
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Why a page or one of its sections cannot be shown, and the HTTP status that says so.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::ErrorCode;
 use model::acl::AclOperation;
 use tools::queries::ToolError;
@@ -85,7 +85,7 @@ pub fn status(error: &ToolError) -> StatusCode {
 }
 
 /// Renders the result of a query, or says why this section of the page is missing.
-pub fn or_missing<T>(result: Result<T, ToolError>, render: impl FnOnce(T) -> Markup) -> Markup {
+pub fn or_missing<T>(result: Result<T, ToolError>, render: impl FnOnce(T) -> Html) -> Html {
     match result {
         Ok(value) => render(value),
         Err(error) if status(&error) == StatusCode::FORBIDDEN => {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::TopicPartition;
 use model::acl::AclOperation;
 use sorting::Collect as _;
@@ -119,7 +119,7 @@ async fn measure_time_lags(visit: &mut Visit<'_>, offsets: &mut [PartitionOffset
     Ok(())
 }
 
-fn state(state: &str) -> Markup {
+fn state(state: &str) -> Html {
     let tone = match state {
         "Stable" => Tone::Good,
         "Empty" | "Dead" => Tone::Plain,
@@ -128,7 +128,7 @@ fn state(state: &str) -> Markup {
     layout::badge(tone, state)
 }
 
-fn warning_badge(kind: &str) -> Markup {
+fn warning_badge(kind: &str) -> Html {
     match kind {
         "lost" => layout::badge(Tone::Bad, "lost records"),
         "retention" => layout::badge(Tone::Warn, "about to lose records"),
@@ -136,7 +136,7 @@ fn warning_badge(kind: &str) -> Markup {
     }
 }
 
-fn warning_notice(warning: &GroupWarning) -> Markup {
+fn warning_notice(warning: &GroupWarning) -> Html {
     let tone = if warning.kind == "lost" { Tone::Bad } else { Tone::Warn };
     let text = html! {
         strong { "The group " (warning.message) } " " (record_link(warning))
@@ -146,7 +146,7 @@ fn warning_notice(warning: &GroupWarning) -> Markup {
 }
 
 /// Links to the record at the group's offset, unless that record has been deleted.
-fn record_link(warning: &GroupWarning) -> Markup {
+fn record_link(warning: &GroupWarning) -> Html {
     let (Some(topic), Some(partition), Some(offset)) = (&warning.topic, warning.partition, warning.offset) else {
         return html! {};
     };
@@ -212,7 +212,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     Ok(View { actions, badges, ..view(content) })
 }
 
-fn members(group: &DescribedGroup) -> Markup {
+fn members(group: &DescribedGroup) -> Html {
     let table = Table::<Member>::new("The group has no members.")
         .text("Client", |it| html! { (it.client_id) })
         .text("Host", |it| html! { (it.host.trim_start_matches('/')) })
@@ -229,7 +229,7 @@ fn members(group: &DescribedGroup) -> Markup {
 }
 
 /// Lists the partitions of a member, with a line for each topic.
-fn assignment(member: &Member) -> Markup {
+fn assignment(member: &Member) -> Html {
     let mut topics = BTreeMap::<&str, Vec<i32>>::new();
     for partition in &member.assigned {
         topics.entry(&partition.topic).or_default().push(partition.partition.0);
@@ -241,7 +241,7 @@ fn assignment(member: &Member) -> Markup {
 }
 
 /// Names a member in a few words. Clients often keep their default id, so the host and the end of the member id follow.
-fn reader(member: &Member) -> Markup {
+fn reader(member: &Member) -> Html {
     const END_CHARS: usize = 6;
     let end_at = member.id.char_indices().rev().nth(END_CHARS - 1).map_or(0, |(at, _)| at);
     let short_id = member.instance_id.clone().unwrap_or_else(|| format!("…{}", &member.id[end_at..]));
@@ -250,12 +250,12 @@ fn reader(member: &Member) -> Markup {
     }
 }
 
-fn tasks(member: &Member, of_role: fn(&Tasks) -> &Vec<String>) -> Markup {
+fn tasks(member: &Member, of_role: fn(&Tasks) -> &Vec<String>) -> Html {
     let names = member.tasks.as_ref().map(of_role).filter(|names| !names.is_empty());
     html! { (format::known(names, |names| names.join(", "))) }
 }
 
-fn topology(subtopologies: &[Subtopology]) -> Markup {
+fn topology(subtopologies: &[Subtopology]) -> Html {
     let topics = |names: &[String]| html! { @for name in names { div { (layout::topic_link(name)) } } };
     Table::<Subtopology>::new("The group has no topology.")
         .text("Subtopology", |it| html! { (it.id) })
@@ -267,7 +267,7 @@ fn topology(subtopologies: &[Subtopology]) -> Markup {
         .all(subtopologies)
 }
 
-fn offsets(request: &Request, group: &DescribedGroup) -> Markup {
+fn offsets(request: &Request, group: &DescribedGroup) -> Html {
     let members = group.members.iter().map(|member| (&member.id, member)).collect_map();
     let is_share = group.group.is_share();
     let if_empty = if is_share { "The group has not started in any partition." } else { "No offsets are committed." };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use tools::queries::{self, Traffic};
 
 use crate::layout::{self, Tone};
@@ -32,12 +32,12 @@ impl HotBrokers {
     }
 
     /// Renders a badge to follow a broker's name, if that broker is hot.
-    pub fn badge(&self, id: i32) -> Markup {
+    pub fn badge(&self, id: i32) -> Html {
         html! { @if self.0.contains_key(&id) { " " (layout::badge(Tone::Warn, "hot")) } }
     }
 
     /// Renders a notice with the next steps, if any broker is hot. The Balance page has the plan's warnings instead.
-    pub fn notice(&self) -> Markup {
+    pub fn notice(&self) -> Html {
         let advice = "`ottla cluster traffic` lists the busiest partitions and clients. \
                       `ottla cluster balance --traffic --dry-run` shows how far moving partitions would help.";
         let text = html! {
@@ -64,9 +64,9 @@ mod tests {
             ..Traffic::default()
         };
         let hot = HotBrokers::of(&traffic(1 << 20));
-        assert!(hot.notice().0.contains("Broker 1 is hot: it has 2.0 times"));
-        assert!(hot.badge(1).0.contains("hot") && hot.badge(2).0.is_empty());
-        assert!(HotBrokers::of(&traffic(1_000)).notice().0.is_empty());
+        assert!(hot.notice().into_string().contains("Broker 1 is hot: it has 2.0 times"));
+        assert!(hot.badge(1).into_string().contains("hot") && hot.badge(2).into_string().is_empty());
+        assert!(HotBrokers::of(&traffic(1_000)).notice().into_string().is_empty());
         assert!(HotBrokers::of(&Traffic { unknown: [(3, String::new())].into(), ..traffic(1 << 20) }).is_empty());
     }
 }

@@ -1,6 +1,6 @@
 //! The records that a share group has in flight, and their redeliveries.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use tools::queries::{Decoders, DeliveryState, DescribedGroup, InFlight, RecordsInFlight};
 
 use crate::layout::table::Table;
@@ -18,7 +18,7 @@ pub fn figures(in_flight: &InFlight) -> [(&'static str, String); 2] {
 }
 
 /// Renders the section of a share group's page.
-pub fn card(group: &DescribedGroup, in_flight: &InFlight) -> Markup {
+pub fn card(group: &DescribedGroup, in_flight: &InFlight) -> Html {
     let client = |range: &RecordsInFlight| {
         let member = group.members.iter().find(|member| range.member.as_ref() == Some(&member.id));
         let name = member.map(|member| &member.client_id).or(range.member.as_ref());
@@ -39,7 +39,7 @@ pub fn card(group: &DescribedGroup, in_flight: &InFlight) -> Markup {
     layout::card_with("Records in flight", order, html! { div.tall { (table.all(&in_flight.ranges)) } })
 }
 
-fn offsets(range: &RecordsInFlight) -> Markup {
+fn offsets(range: &RecordsInFlight) -> Html {
     let first = Place { topic: &range.topic, partition: range.partition, offset: range.first_offset };
     html! {
         a.name href=(first.link("/record", Decoders::default())) { (format::number(range.first_offset)) }
@@ -47,7 +47,7 @@ fn offsets(range: &RecordsInFlight) -> Markup {
     }
 }
 
-fn state(range: &RecordsInFlight) -> Markup {
+fn state(range: &RecordsInFlight) -> Html {
     match range.state {
         DeliveryState::Acquired => layout::badge(Tone::Good, "with a worker"),
         DeliveryState::Available => layout::badge(Tone::Warn, "came back"),

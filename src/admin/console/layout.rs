@@ -8,7 +8,7 @@ pub mod forms;
 pub mod frame;
 pub mod table;
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 use web::{Request, StatusCode};
 
 pub use advice::advice;
@@ -22,18 +22,18 @@ pub struct View {
     /// The title and address of the page above this one.
     pub parent: Option<(String, String)>,
     /// What stands beside the title, such as a state.
-    pub badges: Markup,
+    pub badges: Html,
     /// The buttons opposite the title.
-    pub actions: Markup,
+    pub actions: Html,
     /// The links to the other pages of the same resource.
-    pub tabs: Markup,
-    pub content: Markup,
+    pub tabs: Html,
+    pub content: Html,
     /// The seconds after which the script reloads the content.
     pub refresh: Option<u8>,
 }
 
 impl View {
-    pub fn new(title: impl Into<String>, section: &'static str, content: Markup) -> Self {
+    pub fn new(title: impl Into<String>, section: &'static str, content: Html) -> Self {
         let (badges, actions, tabs) = Default::default();
         let (status, title) = (StatusCode::OK, title.into());
         Self { status, title, section, parent: None, badges, actions, tabs, content, refresh: None }
@@ -66,37 +66,37 @@ impl Tone {
 }
 
 /// Renders a state as a small label.
-pub fn badge(tone: Tone, text: impl Render) -> Markup {
+pub fn badge(tone: Tone, text: impl ToHtml) -> Html {
     html! { span class={ "badge " (tone.class()) } { (text) } }
 }
 
 /// Renders a message that must not be overlooked.
-pub fn notice(tone: Tone, content: Markup) -> Markup {
+pub fn notice(tone: Tone, content: Html) -> Html {
     html! { div class={ "notice " (tone.class()) } role="status" { div { (content) } } }
 }
 
 /// Renders the placeholder of a section without content.
-pub fn empty(text: impl Render) -> Markup {
+pub fn empty(text: impl ToHtml) -> Html {
     html! { p.empty { (text) } }
 }
 
 /// Renders a titled section.
-pub fn card(title: &str, content: Markup) -> Markup {
+pub fn card(title: &str, content: Html) -> Html {
     card_with(title, html! {}, content)
 }
 
 /// Renders a titled section, with controls or a remark opposite the title.
-pub fn card_with(title: &str, aside: Markup, content: Markup) -> Markup {
+pub fn card_with(title: &str, aside: Html, content: Html) -> Html {
     html! { section.card { header { h2 { (title) } div.aside { (aside) } } (content) } }
 }
 
 /// Renders a row of key figures, each with its label.
-pub fn figures(figures: &[(&str, String)]) -> Markup {
+pub fn figures(figures: &[(&str, String)]) -> Html {
     html! { dl.figures { @for (label, value) in figures { div { dt { (label) } dd { (value) } } } } }
 }
 
 /// Renders a link that looks like a button.
-pub fn button(label: &str, address: &str) -> Markup {
+pub fn button(label: &str, address: &str) -> Html {
     html! { a.button href=(address) { (label) } }
 }
 
@@ -117,7 +117,7 @@ pub fn parameters<'a>(request: &'a Request, except: &[&str]) -> Vec<(&'a str, &'
 }
 
 /// Renders a link to the page of a topic. A long name may wrap after its dots.
-pub fn topic_link(name: &str) -> Markup {
+pub fn topic_link(name: &str) -> Html {
     html! {
         a.name href=(link("/topic", &[("name", name)])) {
             @for part in name.split_inclusive('.') { (part) @if part.ends_with('.') { wbr; } }

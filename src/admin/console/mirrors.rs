@@ -1,6 +1,6 @@
 //! The mirrors that copy topics from other clusters.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use tools::queries::{self, DescribedMirror, MirroredTopic, ToolError};
 
 use crate::charts;
@@ -27,7 +27,7 @@ async fn read(visit: &mut Visit<'_>, name: Option<&str>) -> Result<Vec<Described
 }
 
 /// Renders the overview's notice of the mirrors that need attention; `None` if none does.
-pub async fn notice(visit: &mut Visit<'_>) -> Option<Markup> {
+pub async fn notice(visit: &mut Visit<'_>) -> Option<Html> {
     if !(visit.console.has_mirrors)() {
         return None;
     }
@@ -104,12 +104,12 @@ fn topics() -> Table<'static, MirroredTopic> {
         .number("Behind", |it| signed(it.lag_ms), format::duration)
 }
 
-fn mirror_link(mirror: &DescribedMirror) -> Markup {
+fn mirror_link(mirror: &DescribedMirror) -> Html {
     html! { a.name href=(link("/mirror", &[("name", &mirror.name)])) { (mirror.name) } }
 }
 
 /// Renders a mirror's problems, their remedies and its warnings.
-fn findings(visit: &Visit<'_>, mirror: &DescribedMirror) -> Markup {
+fn findings(visit: &Visit<'_>, mirror: &DescribedMirror) -> Html {
     let list = |tone, title: &str, lines: &[String]| {
         let text = html! {
             h2 { (title) }
@@ -136,7 +136,7 @@ fn lacks_lag(topic: &MirroredTopic) -> bool {
     topic.lag.is_none() && matches!(topic.state, "mirroring" | "paused")
 }
 
-fn badges(mirror: &DescribedMirror) -> Markup {
+fn badges(mirror: &DescribedMirror) -> Html {
     let mut marks = Vec::new();
     if !mirror.all_problems().is_empty() {
         marks.push((Tone::Bad, "problems"));
@@ -150,7 +150,7 @@ fn badges(mirror: &DescribedMirror) -> Markup {
     state(mirror.state, &marks)
 }
 
-fn topic_badges(topic: &MirroredTopic) -> Markup {
+fn topic_badges(topic: &MirroredTopic) -> Html {
     let mut marks = Vec::new();
     if topic.partitions.iter().any(|partition| partition.has_failed) {
         marks.push((Tone::Bad, "failed"));
@@ -167,7 +167,7 @@ fn topic_badges(topic: &MirroredTopic) -> Markup {
 }
 
 /// Renders a state, followed by what is amiss. The state is green only if nothing is.
-fn state(state: &str, marks: &[(Tone, &str)]) -> Markup {
+fn state(state: &str, marks: &[(Tone, &str)]) -> Html {
     let tone = match state {
         "mirroring" if marks.is_empty() => Tone::Good,
         "mirroring" | "stopped" => Tone::Plain,

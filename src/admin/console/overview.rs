@@ -1,6 +1,6 @@
 //! The home page: whether all is well, the last hour's charts, and the brokers.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::acl::AclOperation;
 use telemetry::activity::Activity;
 use tools::queries::{self, ListedBroker, PartitionState, Problem, Severity, Traffic, TrafficScope};
@@ -26,7 +26,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     Ok(View { refresh: charts::REFRESH, ..View::new("Overview", "Overview", content) })
 }
 
-async fn of_cluster(visit: &mut Visit<'_>) -> Result<Markup, Failure> {
+async fn of_cluster(visit: &mut Visit<'_>) -> Result<Html, Failure> {
     let topics = queries::topics(&mut visit.cluster).await?;
     let gaps = visit.cluster.missing().gaps();
     let mirrors = mirrors::notice(visit).await;
@@ -68,7 +68,7 @@ async fn of_cluster(visit: &mut Visit<'_>) -> Result<Markup, Failure> {
 }
 
 /// Shows what a user who may not describe the cluster can see: their topics and groups.
-async fn of_user(visit: &mut Visit<'_>) -> Result<Markup, Failure> {
+async fn of_user(visit: &mut Visit<'_>) -> Result<Html, Failure> {
     let partitions = queries::partition_states(&mut visit.cluster, None).await?;
     let mut rows = topics::rows(&partitions);
     let topic_count = rows.len();
@@ -96,7 +96,7 @@ async fn of_user(visit: &mut Visit<'_>) -> Result<Markup, Failure> {
 /// Renders the health summary when no problem was found. While replicas are being reassigned, the summary does not say
 /// that all is well. A reassignment could be stuck without our noticing, because a leader that runs Apache Kafka
 /// reports neither its traffic nor the progress of its reassignments.
-fn without_problems(reassigning: usize, is_complete: bool) -> Markup {
+fn without_problems(reassigning: usize, is_complete: bool) -> Html {
     if !is_complete {
         let text = html! { h2 { "Not everything could be checked" } p { "No problems were found in the rest." } };
         return layout::notice(Tone::Warn, text);
@@ -113,7 +113,7 @@ fn without_problems(reassigning: usize, is_complete: bool) -> Markup {
     layout::notice(Tone::Plain, text)
 }
 
-fn verdict(visit: &Visit<'_>, problems: &[Problem]) -> Markup {
+fn verdict(visit: &Visit<'_>, problems: &[Problem]) -> Html {
     let problems: Vec<&Problem> = problems.iter().filter(|problem| !problem.is_summed_up()).collect();
     let (tone, state) = match problems.iter().map(|problem| problem.severity).min() {
         Some(Severity::Outage) => (Tone::Bad, "Outage"),
@@ -124,11 +124,11 @@ fn verdict(visit: &Visit<'_>, problems: &[Problem]) -> Markup {
     findings(visit, tone, &heading, &problems)
 }
 
-fn warnings(visit: &Visit<'_>, warnings: &[Problem]) -> Markup {
+fn warnings(visit: &Visit<'_>, warnings: &[Problem]) -> Html {
     findings(visit, Tone::Warn, &format::counted(warnings.len(), "warning"), &Vec::from_iter(warnings))
 }
 
-fn findings(visit: &Visit<'_>, tone: Tone, heading: &str, problems: &[&Problem]) -> Markup {
+fn findings(visit: &Visit<'_>, tone: Tone, heading: &str, problems: &[&Problem]) -> Html {
     let list = |problems: &[&Problem]| {
         html! {
             ul.problems {
@@ -152,7 +152,7 @@ fn findings(visit: &Visit<'_>, tone: Tone, heading: &str, problems: &[&Problem])
 }
 
 /// Links to the group or the topic that a finding is about.
-fn subject(problem: &Problem) -> Markup {
+fn subject(problem: &Problem) -> Html {
     let address = match (problem.group.as_deref(), problem.topic.as_deref()) {
         (Some(name), _) => layout::link("/group", &[("name", name)]),
         (_, Some(name)) => layout::link("/topic", &[("name", name)]),
@@ -161,7 +161,7 @@ fn subject(problem: &Problem) -> Markup {
     html! { a href=(address) { (problem.subject) } }
 }
 
-fn own_verdict(partitions: &[PartitionState]) -> Markup {
+fn own_verdict(partitions: &[PartitionState]) -> Html {
     let offline = partitions.iter().filter(|partition| partition.leader.is_none()).count();
     let text = html! {
         h2 {
@@ -173,7 +173,7 @@ fn own_verdict(partitions: &[PartitionState]) -> Markup {
     layout::notice(if offline == 0 { Tone::Good } else { Tone::Bad }, text)
 }
 
-fn busiest<'a>(activity: &Activity, topics: impl Iterator<Item = &'a str>) -> Markup {
+fn busiest<'a>(activity: &Activity, topics: impl Iterator<Item = &'a str>) -> Html {
     let rates = topics.filter_map(|name| Some((name, activity.latest_traffic(name)?.bytes_in)));
     let mut rates: Vec<_> = rates.filter(|(_, rate)| *rate > 0.0).collect();
     rates.sort_by(|a, b| b.1.total_cmp(&a.1));
@@ -193,7 +193,7 @@ fn busiest<'a>(activity: &Activity, topics: impl Iterator<Item = &'a str>) -> Ma
     layout::card("Busiest topics", list)
 }
 
-fn table(brokers: &[ListedBroker], traffic: &Traffic, hot: &HotBrokers, may_drain: bool) -> Markup {
+fn table(brokers: &[ListedBroker], traffic: &Traffic, hot: &HotBrokers, may_drain: bool) -> Html {
     let state = |broker: &ListedBroker| match (broker.is_fenced, broker.is_unreachable) {
         (true, _) => layout::badge(Tone::Bad, "fenced"),
         (false, true) => layout::badge(Tone::Warn, "silent"),

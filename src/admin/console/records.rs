@@ -10,7 +10,7 @@ pub mod one;
 use std::time::Duration;
 
 use decoding::{Decoder, Schemas, Stored};
-use maud::{Markup, html};
+use maud::{Html, html};
 use tools::queries::{
     self, Cursor, Decoders, Filter, FoundRecord, Origin, Outcome, Position, Search, SearchResult, Side, ToolError,
     TopicOutline,
@@ -87,7 +87,7 @@ fn is_mistake(error: &ToolError) -> bool {
 }
 
 /// Returns the page with the search form and an error about the user's input.
-fn refusal(visit: &Visit<'_>, outline: &TopicOutline, tab: &str, form: &Markup, error: &ToolError) -> View {
+fn refusal(visit: &Visit<'_>, outline: &TopicOutline, tab: &str, form: &Html, error: &ToolError) -> View {
     let content = html! { section.card.records { (form) (layout::notice(Tone::Bad, layout::advice(error))) } };
     View { status: failure::status(error), ..topic::view(visit, outline, tab, content) }
 }
@@ -155,14 +155,14 @@ async fn run(visit: &mut Visit<'_>, search: &Search) -> Result<(SearchResult, Sc
 }
 
 /// Warns that a search may have missed records.
-fn undecoded(found: &SearchResult) -> Markup {
+fn undecoded(found: &SearchResult) -> Html {
     let Some(cause) = &found.searched.cause else { return html! {} };
     let records = format::counted(found.searched.undecoded as usize, "record");
     layout::notice(Tone::Warn, html! { "Only the stored bytes of " (records) " were searched: " (cause) "." })
 }
 
 /// Warns that timestamps which are out of order may keep records off this page.
-async fn disorder(visit: &mut Visit<'_>, search: &Search, found: &SearchResult) -> Markup {
+async fn disorder(visit: &mut Visit<'_>, search: &Search, found: &SearchResult) -> Html {
     let partitions = queries::disordered_partitions(&mut visit.cluster, search, found).await.unwrap_or_else(|error| {
         visit.cluster.missing().add_detail("the check for timestamps that are out of order", &error);
         Vec::new()
@@ -198,7 +198,7 @@ fn summary(found: &SearchResult) -> String {
 }
 
 /// Renders a button that repeats the search from another place.
-fn go(request: &Request, label: &str, place: &[(&str, &str)]) -> Markup {
+fn go(request: &Request, label: &str, place: &[(&str, &str)]) -> Html {
     let parameters = [&layout::parameters(request, &PAGING), place].concat();
     let address = link(&request.path, &parameters);
     html! {
@@ -225,7 +225,7 @@ struct Listing<'a> {
 }
 
 impl Listing<'_> {
-    fn table(&self, records: &[FoundRecord], if_empty: &str) -> Markup {
+    fn table(&self, records: &[FoundRecord], if_empty: &str) -> Html {
         let Self { topic, decoders, schemas, back } = self;
         let back = back.as_ref().map(|back| format!("&{}", layout::query(&[("back", back)]))).unwrap_or_default();
         let offset = |record: &FoundRecord| {
@@ -250,11 +250,11 @@ impl Listing<'_> {
     }
 }
 
-fn null_value(record: &FoundRecord) -> Markup {
+fn null_value(record: &FoundRecord) -> Html {
     values::mark(if dead_letter::lacks_copy(record) { "not copied" } else { "tombstone" })
 }
 
-fn headers(record: &FoundRecord) -> Markup {
+fn headers(record: &FoundRecord) -> Html {
     let more = record.header_count - record.headers.len();
     html! {
         @if record.header_count > 0 {
@@ -273,7 +273,7 @@ fn headers(record: &FoundRecord) -> Markup {
 
 /// Marks a record that `read_committed` consumers do not get. An outcome that can still change names its record, so
 /// that the Live tab can ask for it again.
-fn outcome(record: &FoundRecord) -> Markup {
+fn outcome(record: &FoundRecord) -> Html {
     let (tone, label, explanation) = match record.outcome {
         Outcome::Committed => return html! {},
         Outcome::Aborted => (Tone::Bad, "aborted", "Its transaction was aborted: read_committed consumers skip it."),

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::acl::AclOperation;
 use parking_lot::Mutex;
 use sorting::Collect as _;
@@ -57,7 +57,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
 }
 
 /// Renders a table of partitions, with the progress of their reassignments.
-pub async fn section(visit: &mut Visit<'_>, title: &str, mut partitions: Vec<PartitionState>) -> Markup {
+pub async fn section(visit: &mut Visit<'_>, title: &str, mut partitions: Vec<PartitionState>) -> Html {
     let low_throttle = queries::low_throttle(&mut visit.cluster, &partitions).await;
     let filter = table::filter(visit.request, "name", &mut partitions, |partition| partition.topic.clone());
     let mut rows: Vec<Row> = partitions.into_iter().map(|partition| (partition, None)).collect();
@@ -90,7 +90,7 @@ fn incomplete(mut partitions: Vec<PartitionState>) -> Vec<PartitionState> {
     partitions
 }
 
-fn summary(partitions: &[PartitionState]) -> Markup {
+fn summary(partitions: &[PartitionState]) -> Html {
     let count = |matches: fn(&PartitionState) -> bool| partitions.iter().filter(|it| matches(it)).count();
     let without_leader = count(|it| it.leader.is_none());
     let under_replicated = count(|it| !it.lagging().is_empty());

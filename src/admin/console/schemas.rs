@@ -5,7 +5,7 @@ pub mod subject;
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::ErrorCode;
 use tools::queries::{self, ListedSubject, RegistryClient, SchemaVersion, ToolError};
 
@@ -30,7 +30,7 @@ pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
             @if is_deleted { " " (layout::badge(Tone::Warn, "deleted")) }
         }
     };
-    let cell = |name: &String, render: fn(&ListedSubject) -> Markup| details.get(name).map(render).unwrap_or_default();
+    let cell = |name: &String, render: fn(&ListedSubject) -> Html| details.get(name).map(render).unwrap_or_default();
     let table = Table::<String>::new("No subjects found. Serializers and ottla schema register add them.")
         .text("Subject", name)
         .text("Type", |name| cell(name, |subject| html! { span.tag { (subject.schema_type) } }))

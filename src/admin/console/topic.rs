@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::TopicPartition;
 use model::acl::AclOperation;
 use tools::queries::{self, DescribedPartition, Extent, TopicOutline, TrafficScope};
@@ -17,7 +17,7 @@ use crate::{activity, charts, groups, topics};
 const MAX_GROUPS: usize = 20;
 
 /// Returns a page of a topic, with `tab` selected. Only what the user may do is offered.
-pub fn view(visit: &Visit<'_>, outline: &TopicOutline, tab: &str, content: Markup) -> View {
+pub fn view(visit: &Visit<'_>, outline: &TopicOutline, tab: &str, content: Html) -> View {
     let (name, partitions) = (outline.topic.name.as_str(), &outline.topic.partitions);
     let may = |operation| outline.rights.allow(operation);
     let to = |path| link(path, &[("topic", name)]);
@@ -116,7 +116,7 @@ pub async fn extents(visit: &mut Visit<'_>, outline: &TopicOutline) -> Vec<Exten
 }
 
 /// Renders the groups with committed offsets in a topic, the furthest behind first.
-async fn readers(visit: &mut Visit<'_>, topic: &str) -> Markup {
+async fn readers(visit: &mut Visit<'_>, topic: &str) -> Html {
     let listed = match queries::groups(&mut visit.cluster).await {
         Ok(listed) => listed,
         Err(error) => return or_missing(Err(error), |()| html! {}),

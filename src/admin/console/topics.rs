@@ -1,6 +1,6 @@
 //! The list of topics.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::TopicPartition;
 use model::acl::AclOperation;
 use telemetry::activity::Traffic;
@@ -76,7 +76,7 @@ pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
     Ok(View { actions, ..View::new("Topics", "Topics", content) })
 }
 
-fn last_use(usage: &TopicUsage, last: Option<queries::Moment>) -> Markup {
+fn last_use(usage: &TopicUsage, last: Option<queries::Moment>) -> Html {
     html! { span.quiet[last.is_none()] title={ "Watched for: " (usage.format_watched()) } { (usage.format(last)) } }
 }
 
@@ -145,7 +145,7 @@ pub fn table(shows_sizes: bool) -> Table<'static, Row> {
 }
 
 /// Renders the health of a topic, given how many of its partitions are offline and under-replicated.
-pub fn health(offline: usize, under_replicated: usize) -> Markup {
+pub fn health(offline: usize, under_replicated: usize) -> Html {
     match (offline, under_replicated) {
         (0, 0) => layout::badge(Tone::Good, "healthy"),
         (0, count) => layout::badge(Tone::Warn, format!("{} out of sync", format::count(count))),

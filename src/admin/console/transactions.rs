@@ -1,6 +1,6 @@
 //! Transactions, especially those that block `read_committed` consumers.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use tools::queries::{self, BlockingTransaction, BlockingTransactions, ListedTransaction};
 
 use crate::failure::{Failure, or_missing};
@@ -23,7 +23,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     Ok(View::new("Transactions", "Transactions", content))
 }
 
-fn section(blocking: &BlockingTransactions) -> Markup {
+fn section(blocking: &BlockingTransactions) -> Html {
     html! {
         @if let Some(first) = blocking.unchecked.first() {
             (layout::notice(Tone::Warn, html! {
@@ -35,7 +35,7 @@ fn section(blocking: &BlockingTransactions) -> Markup {
     }
 }
 
-fn table(transactions: &[BlockingTransaction]) -> Markup {
+fn table(transactions: &[BlockingTransaction]) -> Html {
     let id = |it: &BlockingTransaction| {
         html! {
             @match &it.transactional_id {

@@ -1,12 +1,12 @@
 //! Renders record keys, values and headers. The `decoding` crate turns them into text.
 
 use decoding::{Decoder, Schemas, Stored};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::layout::link;
 
 /// Renders the start of a key or value for a list. It needs the first `decoding::SHORT_BYTES`.
-pub fn short(stored: Stored<'_>, decoder: Decoder, schemas: &Schemas) -> Markup {
+pub fn short(stored: Stored<'_>, decoder: Decoder, schemas: &Schemas) -> Html {
     if stored.bytes.is_empty() && stored.header.is_none() {
         return mark("empty");
     }
@@ -21,12 +21,12 @@ pub fn short(stored: Stored<'_>, decoder: Decoder, schemas: &Schemas) -> Markup 
 }
 
 /// Renders a key or value for a record's own page. It needs the first `decoding::LONG_BYTES`.
-pub fn long(stored: Stored<'_>, decoder: Decoder, schemas: &Schemas) -> Markup {
+pub fn long(stored: Stored<'_>, decoder: Decoder, schemas: &Schemas) -> Html {
     described(stored, decoder, schemas).0
 }
 
 /// Works like [`long`], and also renders the type and a link to the schema.
-pub fn described(stored: Stored<'_>, decoder: Decoder, schemas: &Schemas) -> (Markup, Markup) {
+pub fn described(stored: Stored<'_>, decoder: Decoder, schemas: &Schemas) -> (Html, Html) {
     if stored.bytes.is_empty() && stored.header.is_none() {
         return (mark("empty"), html! {});
     }
@@ -51,13 +51,13 @@ pub fn described(stored: Stored<'_>, decoder: Decoder, schemas: &Schemas) -> (Ma
 
 /// Renders the name or value of a header with [`short`] or [`long`]. Headers are never decoded with a schema, so bytes
 /// that seem to start with a schema id are shown in hexadecimal.
-pub fn header(bytes: Option<&[u8]>, render: fn(Stored<'_>, Decoder, &Schemas) -> Markup) -> Markup {
+pub fn header(bytes: Option<&[u8]>, render: fn(Stored<'_>, Decoder, &Schemas) -> Html) -> Html {
     let Some(bytes) = bytes else { return mark("no value") };
     let decoder = if decoding::schema_id(bytes).is_some() { Decoder::Hex } else { Decoder::Auto };
     render(bytes.into(), decoder, &Schemas::new())
 }
 
 /// Renders a remark such as "empty" in place of data. It is styled so that it cannot be mistaken for data.
-pub fn mark(text: &str) -> Markup {
+pub fn mark(text: &str) -> Html {
     html! { span.mark { (text) } }
 }

@@ -30,7 +30,7 @@ impl Groups {
         }
         let missing = |message| DescribedGroup {
             error: if request.knows_missing_groups { ErrorCode::GroupIdNotFound } else { ErrorCode::None },
-            message: Some(message).filter(|_| request.knows_missing_groups),
+            message: request.knows_missing_groups.then_some(message),
             ..empty("Dead")
         };
         match state.group(&request.group) {

@@ -44,7 +44,7 @@ impl MemoryPool {
 
     fn try_allocate(&self, bytes: u64) -> bool {
         let allocated = |used: u64| used.checked_add(bytes).filter(|sum| *sum <= self.limit);
-        self.used.fetch_update(Ordering::AcqRel, Ordering::Relaxed, allocated).is_ok()
+        self.used.try_update(Ordering::AcqRel, Ordering::Relaxed, allocated).is_ok()
     }
 
     fn release(&self, bytes: u64) {

@@ -229,8 +229,7 @@ impl Volume {
     /// Counts bytes that were freed, but no more than were written since the last measurement.
     pub(crate) fn credit(&self, bytes: u64) {
         let measured = self.status.load().written;
-        let _ =
-            self.written.fetch_update(Relaxed, Relaxed, |written| Some(written.saturating_sub(bytes).max(measured)));
+        let _ = self.written.try_update(Relaxed, Relaxed, |written| Some(written.saturating_sub(bytes).max(measured)));
     }
 
     /// Returns the size at which a segment is rolled because of limited disk space.

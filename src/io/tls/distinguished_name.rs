@@ -87,10 +87,7 @@ fn text(attribute: &AttributeTypeAndValue) -> Option<String> {
     match attribute.value.tag() {
         Tag::Utf8String | Tag::PrintableString | Tag::Ia5String => String::from_utf8(bytes.to_vec()).ok(),
         Tag::TeletexString | Tag::GeneralString => Some(bytes.iter().copied().map(char::from).collect()),
-        Tag::BmpString if bytes.len().is_multiple_of(2) => {
-            let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| u16::from_be_bytes([pair[0], pair[1]])).collect();
-            String::from_utf16(&units).ok()
-        }
+        Tag::BmpString => String::from_utf16be(bytes).ok(),
         _ => None,
     }
 }

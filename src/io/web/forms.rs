@@ -14,6 +14,7 @@ pub const MAX_FORM_BYTES: usize = 256 << 10;
 ///
 /// # Errors
 /// The form is cross-origin, is too large, or does not arrive in time. The error is the page to respond with.
+#[expect(clippy::result_large_err, reason = "the caller returns the page as it is")]
 pub async fn read(request: hyper::Request<Incoming>) -> Result<Vec<(String, String)>, Page> {
     if !is_same_origin(request.headers()) {
         let message = "the form is not from this site; a proxy must pass on the Host header, or set X-Forwarded-Host";

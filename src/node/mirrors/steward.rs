@@ -43,7 +43,7 @@ pub async fn run(mirror: Mirror) {
     let mut steward = Steward::default();
     let mut trouble = None;
     let mut has_changed = false;
-    for round in 0.. {
+    for round in 0..u64::MAX {
         let published = mirror.all.metadata.published();
         let has_work = mirror.definition.state == State::Mirroring
             || Tag::all_of(&published.image, &mirror.name).iter().any(|(_, tag)| tag.state == State::Mirroring);

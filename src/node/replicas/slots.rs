@@ -19,7 +19,7 @@ impl Slots {
     /// waiting task notices that only when the next slot is freed.
     pub async fn take(&self, limit: impl Fn() -> i32) -> Slot<'_> {
         let one_more = |taken: i32| (taken < limit().max(1)).then_some(taken + 1);
-        let try_take = || self.taken.fetch_update(Ordering::AcqRel, Ordering::Acquire, one_more).ok();
+        let try_take = || self.taken.try_update(Ordering::AcqRel, Ordering::Acquire, one_more).ok();
         host::task::wait_for(&self.freed, try_take).await;
         Slot(self)
     }

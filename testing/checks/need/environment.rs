@@ -30,12 +30,12 @@ const fn environment(name: &'static str, registry: Registry, packages: &'static 
 }
 
 /// Builds the wheel.
-pub const MATURIN: Environment = environment("maturin", Registry::Pypi, &["maturin==1.17.0"]);
+pub const MATURIN: Environment = environment("maturin", Registry::Pypi, &["maturin==1.17.3"]);
 /// Compiles and links C for another architecture.
 pub const ZIG: Environment = environment("zig", Registry::Pypi, &["ziglang==0.15.2"]);
 /// The linter and the type checker for Python, and what the checked code imports.
 pub const PYTHON_LINTERS: Environment =
-    environment("python-linters", Registry::Pypi, &["ruff==0.17.8", "mypy==2.5.0", "pytest==9.0.2"]);
+    environment("python-linters", Registry::Pypi, &["ruff==0.17.9", "mypy==2.5.0", "pytest==9.2.0"]);
 /// The linters for the chart, the workflows and shell scripts.
 pub const LINTERS: Environment =
     environment("linters", Registry::CondaForge, &["actionlint=1.7.12", "kubernetes-helm=4.2.0", "shellcheck=0.11.0"]);
@@ -52,12 +52,6 @@ pub const KEYCLOAK: Environment =
     environment("keycloak", Registry::CondaForge, &["oauth2-proxy=7.15.1", "openjdk=21.0.10"]);
 /// A server with the API of Amazon S3.
 pub const SEAWEEDFS: Environment = environment("seaweedfs", Registry::CondaForge, &["seaweedfs=4.18"]);
-/// A compiler with the standard library for macOS, where rustup cannot add that target.
-pub const RUST_FOR_MACOS: Environment = environment(
-    "rust-for-macos",
-    Registry::CondaForge,
-    &["--no-deps", "rust=1.96.0", "rust-std-aarch64-apple-darwin=1.96.0", "rust-std-x86_64-unknown-linux-gnu=1.96.0"],
-);
 
 impl Environment {
     fn folder(self) -> Result<PathBuf> {

@@ -1,6 +1,6 @@
 //! `ottla cluster balance`: its plan, its start and its progress.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 use tools::queries::{self, PartitionState, Report};
 use web::StatusCode;
@@ -58,7 +58,7 @@ pub fn action(visit: &Visit<'_>) -> Result<Action, Failure> {
     })
 }
 
-fn overview(plan: &Report) -> Markup {
+fn overview(plan: &Report) -> Html {
     let moves = plan.json()["moves"].as_array().map_or(0, Vec::len);
     let elections = plan.json()["elections"].as_u64().unwrap_or_default() as usize;
     let planned = plan.json()["brokers"].as_array().map_or(&[][..], Vec::as_slice);
@@ -93,7 +93,7 @@ fn traffic(broker: &Value) -> Option<i64> {
 }
 
 /// Renders the load of each broker, before and after.
-fn brokers(brokers: &[Value], hot: &HotBrokers) -> Markup {
+fn brokers(brokers: &[Value], hot: &HotBrokers) -> Html {
     let load = |field: &'static str, text: fn(i64) -> String| {
         let sides =
             move |broker: &Value| ["before", "after"].map(|side| broker[side][field].as_i64().unwrap_or_default());

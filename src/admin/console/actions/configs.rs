@@ -1,6 +1,6 @@
 //! Changes configurations.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use tools::queries;
 
 use super::confirmation::Identity;
@@ -68,7 +68,7 @@ pub async fn configure(visit: &mut Visit<'_>) -> Result<Action, Failure> {
 }
 
 /// Renders the value that applies if the resource has none of its own, and where that value comes from.
-async fn inherited(visit: &mut Visit<'_>, owner: &Owner<'_>, key: &str, is_secret: bool) -> Markup {
+async fn inherited(visit: &mut Visit<'_>, owner: &Owner<'_>, key: &str, is_secret: bool) -> Html {
     let Ok(inherited) = queries::inherited_config(&mut visit.cluster, &owner.resource, key).await else {
         return html! { "the brokers' default, which cannot be read" };
     };

@@ -12,7 +12,7 @@ use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::sync::Arc;
 
 use host::clock::{Instant, monotonic};
-use maud::{Markup, html};
+use maud::{Html, html};
 use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
 use tools::queries::{self, Cluster, Previewed, ToolError};
@@ -109,7 +109,7 @@ pub struct Receipt {
     pub status: StatusCode,
     pub title: String,
     pub section: &'static str,
-    pub content: Markup,
+    pub content: Html,
 }
 
 impl Receipt {
@@ -119,7 +119,7 @@ impl Receipt {
     }
 
     /// Renders the result for a form that is sent a second time.
-    pub fn again(&self) -> Markup {
+    pub fn again(&self) -> Html {
         let text = html! { "This form was sent before, so nothing was done again. This is its first result." };
         html! { (layout::notice(Tone::Plain, text)) (self.content) }
     }
@@ -231,7 +231,7 @@ impl Submission {
 }
 
 /// Renders the reason of [`Decision::Refuse`].
-pub fn refusal(reason: &str) -> Markup {
+pub fn refusal(reason: &str) -> Html {
     layout::notice(Tone::Warn, html! { h2 { "Nothing was changed" } p { "The reason: " (reason) "." } })
 }
 

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use maud::Markup;
+use maud::Html;
 use tools::queries::plain_number;
 use web::Request;
 
@@ -22,7 +22,7 @@ impl Field {
         Self { name, label, placeholder }
     }
 
-    pub fn render(self, request: &Request) -> Markup {
+    pub fn render(self, request: &Request) -> Html {
         forms::field(request, self.name, self.label, self.placeholder)
     }
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use host::clock::{Instant, monotonic};
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::acl::AclOperation;
 use parking_lot::Mutex;
 use tools::queries::{PartitionState, Report, Running, ToolError};
@@ -31,14 +31,14 @@ struct Run {
     user: String,
     title: String,
     /// What the user must know while the command runs.
-    meanwhile: Markup,
+    meanwhile: Html,
     /// The time at which the command has ended, and what went wrong, if anything.
     end: Option<(Instant, Option<String>)>,
 }
 
 impl Runs {
     /// Runs the rest of a command in the background.
-    pub fn supervise(&self, user: String, title: String, meanwhile: Markup, rest: Running) {
+    pub fn supervise(&self, user: String, title: String, meanwhile: Html, rest: Running) {
         let mut runs = self.0.lock();
         // Forget the user's earlier results, which the new moves outdate.
         runs.retain(|_, run| run.end.is_none() || run.user != user);
@@ -59,7 +59,7 @@ impl Runs {
     }
 
     /// Renders the commands of a user. Others may not be allowed to see the topics that they name.
-    fn notices(&self, user: &str) -> Markup {
+    fn notices(&self, user: &str) -> Html {
         let mut runs = self.0.lock();
         runs.retain(|_, run| run.end.as_ref().is_none_or(|(at, _)| at.elapsed_ms() < RESULT_MS));
         html! {
@@ -88,7 +88,7 @@ fn failure(result: Result<Report, ToolError>) -> Option<String> {
 }
 
 /// Renders the user's commands, the brokers that keep moves from ending, and the buttons that steer the moves.
-pub async fn controls(visit: &mut Visit<'_>, partitions: &[PartitionState]) -> Markup {
+pub async fn controls(visit: &mut Visit<'_>, partitions: &[PartitionState]) -> Html {
     let moving = Vec::from_iter(partitions.iter().filter(|it| it.is_reassigning()));
     let notices = visit.console.runs.notices(visit.user());
     if moving.is_empty() {

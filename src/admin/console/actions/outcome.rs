@@ -1,6 +1,6 @@
 //! Shows what a command would do or has done.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 use tools::queries::{Report, ToolError};
 use web::StatusCode;
@@ -33,11 +33,11 @@ fn elections(report: &Report) -> usize {
 }
 
 /// Renders an error that has ended a command.
-pub fn error(error: &ToolError) -> Markup {
+pub fn error(error: &ToolError) -> Html {
     layout::notice(Tone::Bad, layout::advice(for_forms(error)))
 }
 
-pub fn headline(tone: Tone, text: &str) -> Markup {
+pub fn headline(tone: Tone, text: &str) -> Html {
     layout::notice(tone, html! { h2 { (text) } })
 }
 
@@ -55,8 +55,8 @@ pub fn status(report: &Report) -> StatusCode {
 }
 
 /// Renders old and new values side by side.
-pub fn changes(changes: &[(String, Markup, Markup)]) -> Markup {
-    let table = Table::<(String, Markup, Markup)>::new("")
+pub fn changes(changes: &[(String, Html, Html)]) -> Html {
+    let table = Table::<(String, Html, Html)>::new("")
         .text("", |(name, ..)| html! { span.name { (name) } })
         .text("Old", |(_, old, _)| html! { div.setting.old { (old) } })
         .text("New", |(.., new)| html! { div.setting.changed { (new) } });
@@ -64,7 +64,7 @@ pub fn changes(changes: &[(String, Markup, Markup)]) -> Markup {
 }
 
 /// Renders the consequences of a change, such as the records that it removes.
-pub fn warnings(report: &Report) -> Markup {
+pub fn warnings(report: &Report) -> Html {
     let warnings = report.warnings();
     html! {
         @for warning in warnings.iter().take(MAX_ROWS) { (layout::notice(Tone::Warn, layout::advice(for_forms(warning)))) }
@@ -75,7 +75,7 @@ pub fn warnings(report: &Report) -> Markup {
 }
 
 /// Renders offsets and moves as a table, and any other report as its text.
-pub fn details(report: &Report) -> Markup {
+pub fn details(report: &Report) -> Html {
     let offset = |value: &Value| format::known(value.as_i64(), format::number);
     let nodes =
         |value: &Value| value.as_array().into_iter().flatten().map(Value::to_string).collect::<Vec<_>>().join(", ");
@@ -87,7 +87,7 @@ pub fn details(report: &Report) -> Markup {
     }
 }
 
-fn only_elections(report: &Report) -> Markup {
+fn only_elections(report: &Report) -> Html {
     let failures = report.json()["failed_elections"].as_array().into_iter().flatten().filter_map(Value::as_str);
     let count = format::counted(elections(report), "partition");
     html! {
@@ -98,7 +98,7 @@ fn only_elections(report: &Report) -> Markup {
 
 /// Renders a row for each partition, with its old and its new value. For each of these two values, `columns` has the
 /// column's title and the name of the JSON field that holds the value.
-fn partitions(entries: &[Value], columns: [(&'static str, &str); 2], text: fn(&Value) -> String) -> Markup {
+fn partitions(entries: &[Value], columns: [(&'static str, &str); 2], text: fn(&Value) -> String) -> Html {
     let mut rows: Vec<&Value> = entries.iter().collect();
     rows.sort_by_key(|row| row["error"].is_null());
     rows.truncate(MAX_ROWS);

@@ -1,6 +1,6 @@
 //! The page of an action that runs a command: its form, the preview, and the result.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use tools::queries::{self, Confirmed, Previewed, Report, ToolError};
 use web::{Request, StatusCode};
 
@@ -38,7 +38,7 @@ pub async fn page(visit: &mut Visit<'_>, mut action: Action, submission: Submiss
 }
 
 /// Renders the form, if the action has fields, and next to it what has come of them.
-fn beside_form(request: &Request, action: &Action, result: Option<Markup>) -> Markup {
+fn beside_form(request: &Request, action: &Action, result: Option<Html>) -> Html {
     html! {
         div.split {
             @if let Some(fields) = &action.fields {
@@ -148,14 +148,14 @@ async fn carry_out(visit: &Visit<'_>, action: &Action, command: Command, permit:
 
 /// The parts of a result that are known before the command runs.
 struct ResultParts {
-    changes: Markup,
-    meanwhile: Markup,
-    command: Markup,
-    onward: Markup,
+    changes: Html,
+    meanwhile: Html,
+    command: Html,
+    onward: Html,
 }
 
 impl ResultParts {
-    fn render(&self, report: &Report) -> (StatusCode, Markup) {
+    fn render(&self, report: &Report) -> (StatusCode, Html) {
         let has_failed = report.has_failures();
         let (tone, headline) = match (report.is_unfinished(), has_failed) {
             (true, false) => (Tone::Plain, "Started, but not finished."),

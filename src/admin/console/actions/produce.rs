@@ -1,6 +1,6 @@
 //! The page that writes one record. It has no preview, because the form already shows everything that will be written.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::batch::Header;
 use tools::queries::{self, Cluster, NewRecord, Partitioner, Previewed, Side, ToolError, WrittenRecord};
 use web::{Request, StatusCode};
@@ -74,7 +74,7 @@ pub fn receipt(title: &str, topic: &str, written: Result<WrittenRecord, ToolErro
 }
 
 /// Returns the status and the notice for an attempt to write a record.
-pub fn shown(result: Result<Receipt, ToolError>) -> (StatusCode, Markup) {
+pub fn shown(result: Result<Receipt, ToolError>) -> (StatusCode, Html) {
     match result {
         Ok(receipt) => (receipt.status, receipt.content),
         Err(error) => (failure::status(&error), outcome::error(&error)),

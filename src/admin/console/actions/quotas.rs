@@ -1,6 +1,6 @@
 //! Sets and removes quotas.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use tools::queries;
 use web::Request;
 
@@ -97,7 +97,7 @@ async fn old_value(visit: &Visit<'_>, key: &str) -> Option<Option<String>> {
     Some(quotas::read(visit).await.ok()?.into_iter().find(is_named).map(|quota| quota.value))
 }
 
-fn shown(key: &str, old: &Option<Option<String>>) -> Markup {
+fn shown(key: &str, old: &Option<Option<String>>) -> Html {
     match old {
         Some(value) => configs::or_unset(key, value.as_deref()),
         None => html! { (format::UNKNOWN) },

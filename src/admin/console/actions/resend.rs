@@ -2,7 +2,7 @@
 //! topic from which it could not be processed.
 
 use decoding::Schemas;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::ErrorCode;
 use model::acl::AclOperation;
 use tools::queries::{self, FoundHeader, FoundRecord, NewRecord, Outcome, Previewed, ToolError};
@@ -28,7 +28,7 @@ struct Source {
     home: String,
     /// The record's partition in that topic, if known.
     home_partition: Option<i32>,
-    explanation: Markup,
+    explanation: Html,
 }
 
 pub async fn page(visit: &mut Visit<'_>, submission: Submission) -> Result<View, Failure> {
@@ -110,7 +110,7 @@ async fn source(visit: &mut Visit<'_>, place: Place<'_>) -> Result<Source, Failu
 }
 
 impl Source {
-    fn at_home(place: Place<'_>, record: FoundRecord, schemas: Schemas, explanation: Markup) -> Self {
+    fn at_home(place: Place<'_>, record: FoundRecord, schemas: Schemas, explanation: Html) -> Self {
         let topic = place.topic.to_owned();
         Self { home: topic.clone(), home_partition: Some(place.partition), topic, record, schemas, explanation }
     }

@@ -2,14 +2,14 @@
 
 use std::fmt::Display;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// Text after a backtick counts as a command or an option if it starts with one of these prefixes. Other backticks are
 /// left as they are, because they may be part of a name.
 const COMMANDS: [&str; 4] = ["ottla ", "kafka-", "df ", "--"];
 
 /// Renders a message, with its commands as code.
-pub fn advice(message: impl Display) -> Markup {
+pub fn advice(message: impl Display) -> Html {
     let message = message.to_string();
     let mut rest = message.as_str();
     let mut parts = Vec::new();

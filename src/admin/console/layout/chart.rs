@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::Timestamp;
 
 use super::format;
@@ -25,7 +25,7 @@ pub struct Unit {
 pub type Line = (&'static str, Vec<Option<f32>>);
 
 /// Renders a chart of up to two lines. The legend has their latest values.
-pub fn chart(title: &str, unit: Unit, times: &[Timestamp], lines: &[Line]) -> Markup {
+pub fn chart(title: &str, unit: Unit, times: &[Timestamp], lines: &[Line]) -> Html {
     let highest = lines.iter().flat_map(|(_, values)| values.iter().flatten()).fold(0.0_f32, |a, b| a.max(*b));
     let top = round_up(highest.into(), unit.base);
     let end = times.last().map_or(0, |time| time.0);
@@ -61,7 +61,7 @@ pub fn chart(title: &str, unit: Unit, times: &[Timestamp], lines: &[Line]) -> Ma
 }
 
 /// Renders evenly spaced values as a line without axes, for a row of a table.
-pub fn sparkline(values: &[Option<f32>]) -> Markup {
+pub fn sparkline(values: &[Option<f32>]) -> Html {
     let highest = values.iter().flatten().fold(0.0_f32, |a, b| a.max(*b));
     let xs: Vec<f64> = (0..values.len()).map(|at| at as f64 * WIDTH / (values.len().max(2) - 1) as f64).collect();
     html! {

@@ -1,7 +1,7 @@
 //! Numbers, sizes and times as people read them.
 
 use host::clock::now;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// What stands for an unknown value.
 pub const UNKNOWN: &str = "–";
@@ -106,7 +106,7 @@ pub fn exact_time(ms: i64) -> String {
 }
 
 /// Renders a timestamp and its age.
-pub fn time(ms: i64) -> Markup {
+pub fn time(ms: i64) -> Html {
     html! {
         time { (exact_time(ms).split('.').next().unwrap_or_default()) }
         @if let Some(age) = age(ms) { " " span.quiet.age { (age) " ago" } }
@@ -144,7 +144,7 @@ pub fn meaning(key: &str, value: &str) -> Option<String> {
 }
 
 /// Renders the value of a configuration or quota: its meaning, and then the exact value.
-pub fn setting(key: &str, value: &str) -> Markup {
+pub fn setting(key: &str, value: &str) -> Html {
     html! {
         @match meaning(key, value) {
             Some(meaning) => { span.meaning { (meaning) } " " span.quiet.exact { (value) } }

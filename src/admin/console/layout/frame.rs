@@ -1,6 +1,6 @@
 //! What surrounds every page: the navigation, the header and the title.
 
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 use model::acl::AclOperation;
 use tools::queries::Rights;
 use web::{Page, StatusCode};
@@ -124,7 +124,7 @@ pub fn page(header: &Header<'_>, view: &View) -> Page {
     document(view.status, &title, &body)
 }
 
-fn top(header: &Header<'_>) -> Markup {
+fn top(header: &Header<'_>) -> Html {
     html! {
         header.top {
             dl {
@@ -142,7 +142,7 @@ fn top(header: &Header<'_>) -> Markup {
     }
 }
 
-fn stale() -> Markup {
+fn stale() -> Html {
     let text = html! {
         strong { "This node knows of no active controller." }
         p { "Leaders, in-sync replicas and the states of brokers are the last that it heard of, and may be wrong." }
@@ -150,19 +150,19 @@ fn stale() -> Markup {
     notice(Tone::Warn, text)
 }
 
-fn missing(missing: &[String]) -> Markup {
+fn missing(missing: &[String]) -> Html {
     let list =
         html! { strong { "This page is incomplete. It lacks:" } ul { @for reason in missing { li { (reason) } } } };
     html! { @if !missing.is_empty() { (notice(Tone::Warn, list)) } }
 }
 
 /// Renders the product's name, as a link to the overview.
-pub fn brand() -> Markup {
+pub fn brand() -> Html {
     html! { a.brand href="/" { img src="/icon.svg" alt="" width="28" height="28"; "Ottla" } }
 }
 
 /// Returns an HTML document.
-pub fn document(status: StatusCode, title: &str, body: &Markup) -> Page {
+pub fn document(status: StatusCode, title: &str, body: &Html) -> Page {
     let document = html! {
         (DOCTYPE)
         html lang="en" {

@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use web::Request;
 
 use super::{empty, format, forms, link, parameters};
@@ -22,7 +22,7 @@ pub enum Key {
 type OfRow<'a, T, V> = Box<dyn Fn(&T) -> V + 'a>;
 
 struct Column<'a, T> {
-    cell: OfRow<'a, T, Markup>,
+    cell: OfRow<'a, T, Html>,
     key: Option<OfRow<'a, T, Key>>,
 }
 
@@ -38,12 +38,12 @@ impl<'a, T> Table<'a, T> {
     }
 
     /// Adds a column.
-    pub fn text(self, title: &'static str, cell: impl Fn(&T) -> Markup + 'a) -> Self {
+    pub fn text(self, title: &'static str, cell: impl Fn(&T) -> Html + 'a) -> Self {
         self.with_column(Heading { title, ..Heading::default() }, Box::new(cell))
     }
 
     /// Adds a right-aligned column.
-    pub fn right(self, title: &'static str, cell: impl Fn(&T) -> Markup + 'a) -> Self {
+    pub fn right(self, title: &'static str, cell: impl Fn(&T) -> Html + 'a) -> Self {
         self.with_column(Heading { title, is_number: true, ..Heading::default() }, Box::new(cell))
     }
 
@@ -90,7 +90,7 @@ impl<'a, T> Table<'a, T> {
         self
     }
 
-    fn with_column(mut self, heading: Heading, cell: OfRow<'a, T, Markup>) -> Self {
+    fn with_column(mut self, heading: Heading, cell: OfRow<'a, T, Html>) -> Self {
         self.frame.headings.push(heading);
         self.columns.push(Column { cell, key: None });
         self
@@ -105,12 +105,12 @@ impl<'a, T> Table<'a, T> {
     }
 
     /// Renders all rows in their order.
-    pub fn all(&self, rows: &[T]) -> Markup {
+    pub fn all(&self, rows: &[T]) -> Html {
         self.frame.all(rows.len(), &|row, column| (self.columns[column].cell)(&rows[row]))
     }
 
     /// Renders the requested page in the requested order. A page can have only one such table.
-    pub fn paged(&self, request: &Request, rows: Vec<T>) -> Markup {
+    pub fn paged(&self, request: &Request, rows: Vec<T>) -> Html {
         let cell = |row: usize, column: usize| (self.columns[column].cell)(&rows[row]);
         let key = |row: usize, column: usize| self.columns[column].key.as_ref().map(|key| key(&rows[row]));
         self.frame.paged(request, rows.len(), &cell, &key)
@@ -129,12 +129,12 @@ struct Frame<'a> {
 type OfCell<'a, V> = &'a dyn Fn(usize, usize) -> V;
 
 impl Frame<'_> {
-    fn all(&self, count: usize, cell: OfCell<'_, Markup>) -> Markup {
+    fn all(&self, count: usize, cell: OfCell<'_, Html>) -> Html {
         let head = |heading: &Heading| html! { th class=[heading.class()] { (heading.title) } };
         self.render(&Vec::from_iter(0..count), &head, cell)
     }
 
-    fn paged(&self, request: &Request, count: usize, cell: OfCell<'_, Markup>, key: OfCell<'_, Option<Key>>) -> Markup {
+    fn paged(&self, request: &Request, count: usize, cell: OfCell<'_, Html>, key: OfCell<'_, Option<Key>>) -> Html {
         let sort = request.parameter("sort").unwrap_or_default();
         let (name, is_descending) = sort.strip_prefix('-').map_or((sort, false), |name| (name, true));
         let mut rows = Vec::from_iter(0..count);
@@ -167,7 +167,7 @@ impl Frame<'_> {
         if needs_label && !heading.title.is_empty() { Some(heading.title) } else { None }
     }
 
-    fn render(&self, rows: &[usize], head: &dyn Fn(&Heading) -> Markup, cell: OfCell<'_, Markup>) -> Markup {
+    fn render(&self, rows: &[usize], head: &dyn Fn(&Heading) -> Html, cell: OfCell<'_, Html>) -> Html {
         if rows.is_empty() {
             return empty(self.if_empty);
         }
@@ -233,7 +233,7 @@ pub fn needed(request: &Request, rows: usize) -> Range<usize> {
     if request.parameter("sort").is_some() { 0..rows } else { page(request, rows) }
 }
 
-fn pager(request: &Request, shown: &Range<usize>, rows: usize) -> Markup {
+fn pager(request: &Request, shown: &Range<usize>, rows: usize) -> Html {
     let page = shown.start / ROWS + 1;
     html! {
         @if rows > ROWS {
@@ -252,7 +252,7 @@ fn pager(request: &Request, shown: &Range<usize>, rows: usize) -> Markup {
 
 /// Keeps the rows whose text contains the value of `parameter`, ignoring case. Returns the form in which the user
 /// enters that value.
-pub fn filter<T>(request: &Request, parameter: &str, rows: &mut Vec<T>, text: impl Fn(&T) -> String) -> Markup {
+pub fn filter<T>(request: &Request, parameter: &str, rows: &mut Vec<T>, text: impl Fn(&T) -> String) -> Html {
     let wanted = request.parameter(parameter).unwrap_or_default();
     if !wanted.is_empty() {
         let wanted = wanted.to_lowercase();
@@ -261,7 +261,7 @@ pub fn filter<T>(request: &Request, parameter: &str, rows: &mut Vec<T>, text: im
     filter_form(request, parameter, wanted)
 }
 
-fn filter_form(request: &Request, parameter: &str, wanted: &str) -> Markup {
+fn filter_form(request: &Request, parameter: &str, wanted: &str) -> Html {
     html! {
         form.filter role="search" {
             (forms::hidden(&parameters(request, &[parameter, "page"])))

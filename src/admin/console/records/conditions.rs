@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::str::FromStr;
 
 use decoding::Decoder;
-use maud::{Markup, html};
+use maud::{Html, html};
 use tools::queries::{Decoders, Filter, Position, ToolError, is_internal, parse_position};
 use web::Request;
 
@@ -16,7 +16,7 @@ pub const FILTERS: [&str; 4] = ["key", "text", "header", "field"];
 /// The parameters that choose decoders.
 pub const DECODERS: [&str; 2] = ["key-as", "value-as"];
 
-pub fn fields(request: &Request, topic: &str) -> Markup {
+pub fn fields(request: &Request, topic: &str) -> Html {
     html! {
         (forms::hidden(&[("topic", topic)]))
         div.conditions {
@@ -30,7 +30,7 @@ pub fn fields(request: &Request, topic: &str) -> Markup {
     }
 }
 
-pub fn decoder_fields(request: &Request) -> Markup {
+pub fn decoder_fields(request: &Request) -> Html {
     let options = Decoder::ALL.map(|decoder| (decoder.name(), decoder.name()));
     html! {
         div.short { (forms::choice(request, "key-as", "Key as", &options)) }

@@ -10,7 +10,7 @@
 
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use tools::queries::{self, Cursor, FoundRecord, Outcome, Search};
 
 use super::{Listing, conditions, go, is_mistake, refusal, run, undecoded};
@@ -48,7 +48,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
         Err(error) if is_mistake(&error) => return Ok(refusal(visit, &outline, "Live", &form, &error)),
         found => found?,
     };
-    let ended = if is_recreated { Markup::default() } else { ended_transactions(visit, name).await };
+    let ended = if is_recreated { Html::default() } else { ended_transactions(visit, name).await };
     let has_skipped = !is_first && found.older.is_some();
     let cursor = found.newer.to_string();
     let place = [("since", cursor.as_str()), ("id", outline.topic.id.as_str())];
@@ -72,7 +72,7 @@ pub fn name_of(record: &FoundRecord) -> String {
 }
 
 /// Renders the final outcome of each record in `open` that has got one.
-async fn ended_transactions(visit: &mut Visit<'_>, topic: &str) -> Markup {
+async fn ended_transactions(visit: &mut Visit<'_>, topic: &str) -> Html {
     let record = |name: &str| {
         let (partition, offset) = name.split_once('.')?;
         Some(FoundRecord { partition: partition.parse().ok()?, offset: offset.parse().ok()?, ..FoundRecord::default() })

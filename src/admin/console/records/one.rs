@@ -1,7 +1,7 @@
 //! The page of a single record.
 
 use decoding::{Schemas, Stored};
-use maud::{Markup, Render, html};
+use maud::{Html, Output, ToHtml, html};
 use tools::queries::{Decoders, FoundHeader, FoundRecord, Origin, Position, Search, Side, ToolError};
 
 use super::highlight::highlighted;
@@ -46,10 +46,12 @@ impl<'a> Place<'a> {
     }
 }
 
-impl Render for Place<'_> {
-    fn render(&self) -> Markup {
+impl ToHtml for Place<'_> {
+    fn append_html_to(&self, output: &mut Output) {
         let address = self.link("/record", Decoders::default());
-        html! { a href=(address) { (self.topic) ", partition " (self.partition) ", offset " (self.offset) } }
+        output.push(
+            html! { a href=(address) { (self.topic) ", partition " (self.partition) ", offset " (self.offset) } },
+        );
     }
 }
 
@@ -80,8 +82,8 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
 }
 
 /// Renders the key, the value and the headers of a record.
-pub fn cards(topic: &str, record: &FoundRecord, decoders: Decoders, schemas: &Schemas) -> Markup {
-    let render = |stored: Option<Stored<'_>>, decoder, if_null: Markup| match stored {
+pub fn cards(topic: &str, record: &FoundRecord, decoders: Decoders, schemas: &Schemas) -> Html {
+    let render = |stored: Option<Stored<'_>>, decoder, if_null: Html| match stored {
         Some(stored) => {
             let (text, about) = values::described(stored, decoder, schemas);
             (html! { pre { (highlighted(text)) } }, about)

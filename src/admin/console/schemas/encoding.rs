@@ -1,6 +1,6 @@
 //! Encodes the key and the value of a new record. The fields are named like the options of `ottla produce`.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::ErrorCode;
 use tools::queries::{Side, ToolError};
 
@@ -10,7 +10,7 @@ use crate::visit::Visit;
 
 /// Renders the form fields in which the user chooses schemas, if there is a registry. In a new form, they are filled in
 /// with the subjects `TOPIC-key` and `TOPIC-value`, if those exist.
-pub async fn fields(visit: &mut Visit<'_>, topic: &str) -> Markup {
+pub async fn fields(visit: &mut Visit<'_>, topic: &str) -> Html {
     let (request, registry, mut rows) = (visit.request, visit.registry(), Vec::new());
     let deadline = host::clock::monotonic().plus(visit.console.timeout / 3);
     let mut failure = None;

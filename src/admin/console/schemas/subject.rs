@@ -1,7 +1,7 @@
 //! The page of a subject: one of its versions, and how that differs from another.
 
 use decoding::subject::referred;
-use maud::{Markup, html};
+use maud::{Html, html};
 use tools::queries::{LineChange, ListedSubject, SchemaDiff, SchemaReference, SchemaVersion};
 
 use crate::failure::Failure;
@@ -50,7 +50,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     Ok(View { badges, ..View::new(name, "Schemas", content).under("Schemas", "/schemas") })
 }
 
-fn options(subject: &ListedSubject, selected: Option<i32>) -> Markup {
+fn options(subject: &ListedSubject, selected: Option<i32>) -> Html {
     html! {
         @for (numbers, remark) in [(&subject.versions, ""), (&subject.deleted_versions, " (deleted)")] {
             @for number in numbers.iter().rev() {
@@ -60,7 +60,7 @@ fn options(subject: &ListedSubject, selected: Option<i32>) -> Markup {
     }
 }
 
-fn differences(old: &SchemaVersion, new: &SchemaVersion) -> Markup {
+fn differences(old: &SchemaVersion, new: &SchemaVersion) -> Html {
     let hunks = SchemaDiff::new(old, new).hunks;
     let content = html! {
         @if hunks.is_empty() { (layout::empty("No differences.")) }
@@ -79,7 +79,7 @@ fn differences(old: &SchemaVersion, new: &SchemaVersion) -> Markup {
     layout::card(&format!("Changes from version {} to {}", old.version, new.version), content)
 }
 
-fn references(version: &SchemaVersion) -> Markup {
+fn references(version: &SchemaVersion) -> Html {
     let target = |to: &SchemaReference| {
         let (subject, number) = (referred(&version.subject, &to.subject), to.version.to_string());
         html! { a.name href=(link("/schema", &[("subject", &subject), ("version", &number)])) { (subject) } }

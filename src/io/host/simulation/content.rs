@@ -93,7 +93,8 @@ impl Node {
                 // The power cut undoes this truncation, so the file keeps its old pages. Later writes are lost too,
                 // with one exception: if the truncation fell in the middle of a page, writes to that page can survive.
                 Data::Truncate(len) => {
-                    (last_version, split_page) = (at, Some(*len / PAGE).filter(|_| len % PAGE > 0));
+                    last_version = at;
+                    split_page = (len % PAGE > 0).then_some(*len / PAGE);
                     break;
                 }
                 Data::Write(position, bytes) if *journal_len <= surviving => {

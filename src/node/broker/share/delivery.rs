@@ -158,7 +158,7 @@ impl Delivery {
     fn may_warn(&self) -> bool {
         let now = host::clock::uptime().0;
         let is_due = |next: i64| (now >= next).then_some(now + WARNING_INTERVAL_MS);
-        self.next_warning.fetch_update(Relaxed, Relaxed, is_due).is_ok()
+        self.next_warning.try_update(Relaxed, Relaxed, is_due).is_ok()
     }
 
     /// Unloads each of the given share partitions if it is idle, so that the next fetch loads its state again. The

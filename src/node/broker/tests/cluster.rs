@@ -220,8 +220,8 @@ async fn auto_created_topics_count_against_the_quota_of_the_client() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn log_append_time_comes_from_the_leaders_clock() {
     let nodes = Nodes::start(&["broker,controller", "broker"]).await;
-    for index in 0..2 {
-        let port = nodes.running[index].addresses()[0].port();
+    for (index, node) in nodes.running.iter().enumerate() {
+        let port = node.addresses()[0].port();
         let topic_name = name(&format!("led-by-{index}"));
         let replicas = CreatableReplicaAssignment::default().with_broker_ids(vec![BrokerId(index as i32 + 1)]);
         let config = CreatableTopicConfig::default().with_name(name("message.timestamp.type"));

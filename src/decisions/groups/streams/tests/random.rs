@@ -111,7 +111,7 @@ impl World {
             None => {}
             Some(Ok(reply)) => {
                 client.epoch = reply.epoch;
-                client.reported = Some(client.running.clone()).filter(|_| copies == 1);
+                client.reported = (copies == 1).then(|| client.running.clone());
                 if let Some(assignment) = reply.assignment {
                     client.assigned = assignment.keys().cloned().collect();
                     // New tasks start at once. Closing the others takes a while.

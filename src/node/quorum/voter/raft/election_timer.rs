@@ -109,6 +109,7 @@ impl ElectionTimer {
 
     /// Starts an election, but only if the voter set lists this controller with its current directory id. openraft
     /// checks only the node id, so it would let a node with a replaced disk vote in place of its former self.
+    #[expect(clippy::result_large_err, reason = "openraft defines the error")]
     async fn elect(&self, raft: &Raft) -> Result<(), Fatal> {
         let _exclusive = self.peers.log_access.write().await;
         let voters =

@@ -46,6 +46,7 @@ impl StateMachineAdapter {
         }
     }
 
+    #[expect(clippy::result_large_err, reason = "openraft defines the error")]
     async fn blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Self) -> Result<T, StateMachineError> + Send + 'static,

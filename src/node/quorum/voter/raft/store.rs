@@ -87,6 +87,7 @@ impl Store {
         votes.write(&self.dir, &vote)
     }
 
+    #[expect(clippy::result_large_err, reason = "openraft defines the error")]
     async fn blocking<T: Send + 'static>(
         &self,
         wrap: fn(AnyError) -> StorageIOError<u64>,

@@ -22,9 +22,9 @@ fn sample(compression: Compression, ratio: usize, kib: usize) -> Sample {
     let mut noise = 1u64;
     let mut value = vec![0; VALUE_BYTES];
     for _ in 0..((kib << 10) * ratio).div_ceil(VALUE_BYTES) {
-        for word in value[..VALUE_BYTES / ratio].chunks_exact_mut(8) {
+        for word in value[..VALUE_BYTES / ratio].as_chunks_mut().0 {
             noise = (noise ^ (noise >> 29)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-            word.copy_from_slice(&noise.to_le_bytes());
+            *word = noise.to_le_bytes();
         }
         builder.append(None, Some(&value), &[], host::clock::now());
     }

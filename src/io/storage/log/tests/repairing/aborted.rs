@@ -107,7 +107,7 @@ fn a_crash_at_any_write_of_a_repair_shows_no_aborted_record() {
             let (good, running) = machine.inspect(|| (with_transaction("/good").0, damaged("/bad", &[offset], index)));
             let source = good.clone();
             // The running log has not noticed the damage. A log that is opened after it does so at once.
-            let running = Some(running).filter(|_| restart == Restart::None);
+            let running = (restart == Restart::None).then_some(running);
             running.iter().for_each(|log| log.view.segments().iter().for_each(|segment| segment.close_file()));
             machine.start(async move {
                 if let Some(log) = running.or_else(|| try_open("/bad", restart)) {
