@@ -36,7 +36,7 @@ def last_release(kubelet: Kubelet) -> None:
     expect(f"the brokers were ready after {waits} s, so none before the delay", min(waits) >= DELAY, True)
     expect("cluster id", release.admin("cluster", "id"), cluster_id)
 
-    # The way back of docs/rollback.md runs the check that `helm rollback` skips.
+    # The way back of docs/upgrading.md runs the check that `helm rollback` skips.
     release.apply(f"--set=brokers.readinessDelaySeconds={DELAY},brokers.replicas=4")
     release.wait_for_nodes([0, 1, 2, 3])
     refused("broker 3 would be removed", release.apply_chart, old_chart)
