@@ -1,57 +1,18 @@
 //! `cargo x compat`: selects compatibility checks, starts the brokers that they need, and reports the results.
 
-mod applications;
-mod backups;
-mod clients;
-mod command_line;
-mod compaction;
-mod company_login;
-mod console;
-mod containers;
-mod differences;
-mod differential;
-mod directory;
-mod dump;
+mod deployment;
 mod entry;
-mod faults;
-mod full_disks;
-mod groups;
 mod harness;
-mod health;
-mod hot_broker;
-mod idle;
-mod inflating;
-mod installation;
-mod kcat;
-mod kerberos;
-mod kills;
-mod manual;
-mod memory;
-mod metrics;
-mod migration;
-mod mirrors;
-mod node_logins;
-mod open_files;
-mod outcomes;
-mod page;
+mod libraries;
+mod operations;
 mod parts;
-mod questions;
-mod queues;
-mod quotas;
-mod releases;
-mod replicas;
-mod replication;
-mod schemas;
-mod script;
-mod scripts;
-mod secure_cluster;
-mod serializers;
-mod stalls;
-mod start;
-mod state;
-mod suites;
-mod tiers;
-mod tokens;
+mod protocol;
+mod resilience;
+mod resources;
+mod security;
+mod storage;
+mod support;
+mod workloads;
 
 use anyhow::{Result, ensure};
 use checks::journal::Journal;
@@ -87,7 +48,7 @@ pub fn compat(options: &Options) -> Result<bool> {
         need::install(&entries.iter().flat_map(|entry| entry.needs.iter().copied()).collect())?;
     }
     if options.record {
-        schemas::record()?;
+        protocol::message_formats::record()?;
     }
     let harness = Harness::new(options)?;
     let is_strict = options.tier == Some(Gate::Ci) || options.record || !options.names.is_empty();
@@ -101,7 +62,7 @@ pub fn compat(options: &Options) -> Result<bool> {
         report.run(&checks, if options.tight { 1 } else { phase.threads(options.threads) });
     }
     if options.page && harness.judges_ottla() {
-        clients::write_page(&page::today())?;
+        libraries::clients::write_page(&support::page::today())?;
     }
     if !report.is_green() {
         harness.keep();

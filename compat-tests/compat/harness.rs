@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Result, anyhow};
 
 use super::Options;
-use super::clients::OldCluster;
+use crate::compat::libraries::clients::OldCluster;
 use crate::kit::{Broker, Cluster, Kind, Layout, Scratch, Tools};
 
 /// The shared resources. Each broker is started on first use.

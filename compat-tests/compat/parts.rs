@@ -10,57 +10,70 @@ pub fn entries(part: SystemPart, options: &Options) -> Result<Vec<Entry>> {
     let subjects = match part {
         SystemPart::Protocol => {
             vec![
-                differential::entries(),
-                start::entries(),
-                idle::entries(),
-                schemas::entries(),
-                kcat::entries(),
-                quotas::entries(),
-                outcomes::entries(),
+                protocol::differential::entries(),
+                resources::start::entries(),
+                resources::idle::entries(),
+                protocol::message_formats::entries(),
+                libraries::kcat::entries(),
+                resources::quotas::entries(),
+                protocol::outcomes::entries(),
             ]
         }
-        SystemPart::Directories => vec![directory::entries(options), mirrors::entries()],
+        SystemPart::Directories => vec![deployment::directory::entries(options), resilience::mirrors::entries()],
         SystemPart::Tools => vec![
-            scripts::entries(),
-            metrics::entries(),
-            company_login::entries(),
-            questions::entries(),
-            console::entries(),
-            tokens::entries(),
-            secure_cluster::entries(),
-            kerberos::entries(options),
-            node_logins::entries(options),
-            command_line::entries(),
-            health::entries(),
-            replicas::entries(),
+            operations::tool_scripts::entries(),
+            operations::metrics::entries(),
+            security::company_login::entries(),
+            operations::questions::entries(),
+            operations::console::entries(),
+            security::tokens::entries(),
+            security::secure_cluster::entries(),
+            security::kerberos::entries(options),
+            security::node_logins::entries(options),
+            operations::command_line::entries(),
+            operations::health::entries(),
+            operations::replica_verification::entries(),
         ],
         SystemPart::Clusters => {
             vec![
-                replication::entries(),
-                migration::entries(),
-                open_files::entries(),
-                memory::entries(),
-                stalls::entries(),
-                full_disks::entries(),
-                hot_broker::entries(),
+                resilience::replication::entries(),
+                deployment::migration::entries(),
+                resources::open_files::entries(),
+                resources::memory::entries(),
+                storage::stalls::entries(),
+                storage::full_disks::entries(),
+                operations::hot_broker::entries(),
             ]
         }
         SystemPart::Applications => {
-            vec![compaction::entries(), groups::entries(), queues::entries(), applications::entries()]
+            vec![
+                storage::compaction::entries(),
+                workloads::groups::entries(),
+                workloads::queues::entries(),
+                workloads::applications::entries(),
+            ]
         }
-        SystemPart::Defaults => vec![applications::defaults::entries()],
-        SystemPart::Suites | SystemPart::Librdkafka | SystemPart::LibrdkafkaVariants => vec![suites::entries(part)?],
-        SystemPart::Clients => vec![clients::entries(options), serializers::entries()],
+        SystemPart::Defaults => vec![workloads::applications::defaults::entries()],
+        SystemPart::Suites | SystemPart::Librdkafka | SystemPart::LibrdkafkaVariants => {
+            vec![libraries::suites::entries(part)?]
+        }
+        SystemPart::Clients => vec![libraries::clients::entries(options), libraries::serializers::entries()],
         // The other parts judge only Ottla.
         _ if options.against != Kind::Ottla => Vec::new(),
-        SystemPart::Crashes => vec![faults::entries(faults::CRASHES)],
-        SystemPart::Power => vec![faults::entries(faults::POWER_CUTS)],
-        SystemPart::Hostile => vec![faults::entries(faults::HOSTILE), inflating::entries()],
-        SystemPart::Upgrades => vec![releases::entries(), backups::entries()],
-        SystemPart::Containers => vec![containers::entries(), vec![installation::with_the_chart()], manual::entries()],
-        SystemPart::InstallCargo => vec![vec![installation::with_cargo()]],
-        SystemPart::InstallPackages => vec![vec![installation::from_packages()]],
-        SystemPart::Tiers => vec![tiers::entries()],
+        SystemPart::Crashes => vec![resilience::faults::entries(resilience::faults::CRASHES)],
+        SystemPart::Power => vec![resilience::faults::entries(resilience::faults::POWER_CUTS)],
+        SystemPart::Hostile => {
+            vec![resilience::faults::entries(resilience::faults::HOSTILE), resources::inflating::entries()]
+        }
+        SystemPart::Upgrades => vec![deployment::releases::entries(), resilience::backups::entries()],
+        SystemPart::Containers => vec![
+            deployment::containers::entries(),
+            vec![deployment::installation::with_the_chart()],
+            operations::manual::entries(),
+        ],
+        SystemPart::InstallCargo => vec![vec![deployment::installation::with_cargo()]],
+        SystemPart::InstallPackages => vec![vec![deployment::installation::from_packages()]],
+        SystemPart::Tiers => vec![storage::tiered_storage::entries()],
     };
     Ok(subjects.into_iter().flatten().collect())
 }

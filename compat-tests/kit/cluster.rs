@@ -232,12 +232,12 @@ impl Cluster {
         }
     }
 
-    /// Compiles `compat/outcomes/NAME.c` into `dir`, and preloads it into all nodes from their next start on.
+    /// Compiles `compat/protocol/outcomes/NAME.c` into `dir`, and preloads it into all nodes from their next start on.
     ///
     /// # Errors
     /// The C compiler fails.
     pub fn preload(&mut self, dir: &Path, name: &str) -> Result<()> {
-        let source = super::paths::checkout()?.join(format!("compat-tests/compat/outcomes/{name}.c"));
+        let source = super::paths::checkout()?.join(format!("compat-tests/compat/protocol/outcomes/{name}.c"));
         let library = dir.join(format!("{name}.so"));
         let mut compiler = std::process::Command::new("cc");
         compiler.args(["-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", "-o"]).arg(&library).arg(source);

@@ -1,4 +1,5 @@
-// The parts of `console.mjs` that check whether forms do what they show. `compat/console/forms.rs` starts the nodes.
+// The parts of `console.mjs` that check whether forms do what they show.
+// `compat/operations/console/forms.rs` starts the nodes.
 
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'

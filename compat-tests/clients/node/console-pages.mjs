@@ -1,4 +1,5 @@
-// The parts of `console.mjs` that check whether pages show what is true. `compat/console/pages.rs` starts the nodes.
+// The parts of `console.mjs` that check whether pages show what is true.
+// `compat/operations/console/pages.rs` starts the nodes.
 
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'

@@ -1,7 +1,7 @@
 // Drives the console of a broker in Chromium, as a user would, and prints a line for each thing that it did.
 //
 // Arguments: the address of the console, `work`, `wide` or `frozen`, a page's time limit in ms, and a folder for screenshots or nothing.
-// `compat/console.rs` prepares the cluster:
+// `compat/operations/console.rs` prepares the cluster:
 // a topic `orders` with a million records, a hanging transaction on `payments`, a group `billing` that lost a member,
 // a topic `skewed` on one broker, and the super user `admin`. `console-pages.mjs` has more parts.
 

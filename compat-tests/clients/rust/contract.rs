@@ -85,7 +85,7 @@ pub fn security() -> Vec<(&'static str, String)> {
 }
 
 /// Panics because the client cannot run this scenario. To skip the scenario, add it to `UNSUPPORTED` in
-/// `compat-tests/compat/clients/table.rs`.
+/// `compat-tests/compat/libraries/clients/table.rs`.
 fn unsupported(what: &str) -> ! {
     panic!("this client cannot {what}: list the scenario as unsupported")
 }

@@ -18,7 +18,7 @@ const SHA256: &str = "4759eb3a2fe575e774414e1d470f4ba6306dabcd41721064d788ef0983
 
 /// A Go module whose `go.mod` requires a recent version of Go. Go 1.21 or later downloads the required toolchain when
 /// run in this module's directory.
-const REQUIRING_MODULE: &str = "compat-tests/compat/suites/kgo";
+const REQUIRING_MODULE: &str = "compat-tests/compat/libraries/suites/kgo";
 
 /// Returns whether the cache or PATH has a usable toolchain.
 pub fn is_usable() -> bool {
