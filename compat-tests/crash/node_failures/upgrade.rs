@@ -72,7 +72,7 @@ fn upgrade(cluster: &mut UnderLoad<'_>, release: &Release, source: &Broker) -> R
     Ok(())
 }
 
-/// Returns the nodes to the release one by one, as docs/rollback.md does.
+/// Returns the nodes to the release one by one, as docs/upgrading.md does.
 fn go_back(
     cluster: &mut UnderLoad<'_>,
     release: &Release,

@@ -58,7 +58,7 @@ pub fn all_work(harness: &Harness, name: &str) -> Result<String> {
     Ok("Kafka has compacted four topics and expired one, without an error".to_owned())
 }
 
-/// Takes the step of docs/migrate.md for the offset commits of Ottla 0.4.0 and earlier, and has Kafka compact them.
+/// Takes the step of CHANGELOG.md for the offset commits of Ottla 0.4.0 and earlier, and has Kafka compact them.
 pub fn after_correction(harness: &Harness, name: &str) -> Result<String> {
     let broker = Broker::start(Kind::Ottla, &harness.folder(name)?, layout())?;
     fill(&broker)?;
