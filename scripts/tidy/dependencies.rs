@@ -251,7 +251,9 @@ const EFFECTS: &[&str] =
 /// Returns all dependencies within the workspace that are not permitted, and all paths from a pure crate to a crate in
 /// [`EFFECTS`].
 pub fn violations() -> Result<Vec<String>> {
-    let metadata = shell::output(shell::cargo(&["metadata", "--format-version", "1"])?)?;
+    // Leave out the dependencies of other platforms, such as WebAssembly.
+    let platforms = ["--filter-platform=x86_64-unknown-linux-gnu", "--filter-platform=aarch64-apple-darwin"];
+    let metadata = shell::output(shell::cargo(&[&["metadata", "--format-version", "1"], &platforms[..]].concat())?)?;
     let metadata: Value = serde_json::from_str(&metadata).context("cargo metadata did not print JSON")?;
     let graph = Graph::read(&metadata).context("cargo metadata has an unknown format")?;
     let mut violations = Vec::new();
