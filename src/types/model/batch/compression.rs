@@ -83,7 +83,11 @@ impl Encoder {
             Self::None(out) => Ok(out),
             Self::Gzip(encoder) => encoder.finish().map_err(|_| failed),
             Self::Snappy(encoder) => encoder.finish().map_err(|_| failed),
-            Self::Lz4(encoder) => encoder.finish().map_err(|_| failed),
+            Self::Lz4(mut encoder) => {
+                // Without the flush, a frame of one block would state its content size, which Java's frames never do.
+                encoder.flush().map_err(|_| failed)?;
+                encoder.finish().map_err(|_| failed)
+            }
             Self::Zstd(encoder) => encoder.finish().map_err(|_| failed),
         }
     }
