@@ -54,17 +54,17 @@ pub struct RuleArgs {
     /// Forbids deleting or trimming the topics, shortening their retention, and changing their cleanup policy.
     #[arg(long)]
     protected: bool,
-    /// The minimum replication factor.
+    /// The minimum replication factor, also for reassignments.
     #[arg(long, value_name = "NUMBER")]
     min_replicas: Option<u32>,
-    /// The lowest allowed value of min.insync.replicas.
+    /// The lowest allowed value of min.insync.replicas. A topic with fewer replicas than that is refused too.
     #[arg(long, value_name = "NUMBER")]
     min_isr: Option<u32>,
     /// The maximum number of partitions per topic.
     #[arg(long, value_name = "NUMBER")]
     max_partitions: Option<u32>,
     /// The values that a config may have, such as retention.ms=1d..30d, max.message.bytes=..8MiB or
-    /// 'compression.type=lz4|zstd'. May be repeated.
+    /// 'compression.type=lz4|zstd'. May be repeated. A retention of -1 counts as greater than every number.
     #[arg(long, value_name = "KEY=VALUES", value_parser = options::key_value)]
     allow: Vec<(String, String)>,
 }
