@@ -20,6 +20,8 @@ pub enum Need {
     Kcat,
     /// A JDK and Maven, for Apache Kafka, its tools and its clients
     Java,
+    /// Java 21, for old Java clients; needs micromamba
+    OldJava,
     /// The version in `.python-version`, for clients from PyPI
     Python,
     Node,
@@ -97,7 +99,7 @@ impl Need {
                 ("/usr/sbin/kadmin.local", "krb5-admin-server"),
                 ("/usr/sbin/krb5kdc", "krb5-kdc"),
             ],
-            Self::CargoDeny | Self::Compose | Self::Keycloak | Self::Seaweedfs => &[],
+            Self::CargoDeny | Self::Compose | Self::Keycloak | Self::OldJava | Self::Seaweedfs => &[],
             Self::Linters => &[("promtool", "prometheus"), ("python3", "python3-venv")],
             Self::Packaging => &[("dpkg-deb", "dpkg"), ("musl-gcc", "musl-tools"), ("python3", "python3-venv")],
             Self::Debootstrap => &[("/usr/sbin/debootstrap", "debootstrap")],
@@ -119,6 +121,7 @@ impl Need {
             Self::Linters => &[environment::LINTERS, environment::PYTHON_LINTERS],
             Self::Compose => &[environment::COMPOSE],
             Self::Keycloak => &[environment::KEYCLOAK],
+            Self::OldJava => &[environment::OLD_JAVA],
             Self::Packaging => &[environment::MATURIN],
             Self::Kubernetes => &[environment::KUBERNETES],
             Self::Seaweedfs => &[environment::SEAWEEDFS],

@@ -50,6 +50,8 @@ pub const COMPOSE: Environment = environment("compose", Registry::CondaForge, &[
 /// The Java that Keycloak needs, and a login proxy.
 pub const KEYCLOAK: Environment =
     environment("keycloak", Registry::CondaForge, &["oauth2-proxy=7.15.1", "openjdk=21.0.10"]);
+/// A Java for Kafka's clients before 3.9.1. They log in with `Subject.getSubject`, which fails since Java 24.
+pub const OLD_JAVA: Environment = environment("old-java", Registry::CondaForge, &["openjdk=21.0.10"]);
 /// A server with the API of Amazon S3.
 pub const SEAWEEDFS: Environment = environment("seaweedfs", Registry::CondaForge, &["seaweedfs=4.18"]);
 

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use anyhow::{Context, Result, anyhow};
 use checks::Need;
+use checks::need::environment::OLD_JAVA;
 
 use crate::kit::cache::{cached, run};
 use crate::kit::go::go;
@@ -75,6 +76,7 @@ impl Program {
         match self {
             Self::Python(_) => &[Need::Python],
             Self::Node(_) => &[Need::Node],
+            Self::Java(version) if needs_old_java(version) => &[Need::Java, Need::OldJava],
             Self::Java(_) => &[Need::Java],
             Self::Go(_) => &[Need::Go],
             Self::Rust(_) => &[Need::Librdkafka, Need::Kcat],
@@ -103,8 +105,8 @@ impl Program {
                 node.env("OTTLA_MODULES", &dir).env_remove("NODE_OPTIONS").arg(source(format!("node/{name}.mjs"))?);
                 node
             }
-            Self::Java(_) => {
-                let mut java = Command::new("java");
+            Self::Java(version) => {
+                let mut java = jdk_program("java", version)?;
                 java.args(["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp"])
                     .arg(classpath(&dir))
                     .arg("Client")
@@ -147,7 +149,7 @@ impl Program {
                 npm.args(["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel", "error"]);
                 run(npm, dir).map(drop)
             }),
-            Self::Java(version) => cached(&format!("clients-java-{version}"), JAVA, |dir| java(dir, version)),
+            Self::Java(version) => cached(&format!("kafka-clients-{version}"), JAVA, |dir| java(dir, version)),
             Self::Go(_) => cached("clients-go", GO, |dir| {
                 std::fs::create_dir(dir.join("bin"))?;
                 let sarama = std::fs::read_to_string(dir.join("sarama/main.go"))?;
@@ -167,11 +169,20 @@ fn java(dir: &Path, version: &str) -> Result<()> {
     maven.args(["-q", "-B", &format!("-Dkafka={version}"), "dependency:copy-dependencies"]);
     maven.args(["-DincludeScope=runtime", "-DoutputDirectory=libs"]);
     run(maven, dir)?;
-    let mut javac = Command::new("javac");
+    let mut javac = jdk_program("javac", version)?;
     javac.arg("-cp").arg(classpath(dir)).arg("Client.java");
     // The share consumer came with version 4.
     javac.args((!version.starts_with(['2', '3'])).then_some("Share.java"));
     run(javac, dir).map(drop)
+}
+
+fn needs_old_java(client_version: &str) -> bool {
+    client_version.starts_with("2.")
+}
+
+/// Returns `java` or `javac`, from a JDK on which this version of kafka-clients works.
+fn jdk_program(name: &str, client_version: &str) -> Result<Command> {
+    if needs_old_java(client_version) { Ok(Command::new(OLD_JAVA.bin()?.join(name))) } else { Ok(Command::new(name)) }
 }
 
 fn classpath(dir: &Path) -> String {
