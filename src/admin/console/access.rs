@@ -17,8 +17,10 @@ use crate::visit::Visit;
 const OPERATIONS: [&str; 9] =
     ["Read", "Write", "Create", "Delete", "Alter", "Describe", "DescribeConfigs", "AlterConfigs", "All"];
 
+/// The setting that opens the resources without ACLs to everyone.
+pub const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 /// The settings that decide what no ACL decides.
-pub const AUTHORIZER_KEYS: [&str; 2] = ["super.users", "allow.everyone.if.no.acl.found"];
+pub const AUTHORIZER_KEYS: [&str; 2] = ["super.users", ALLOW_EVERYONE];
 
 pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let request = visit.request;

@@ -5,6 +5,7 @@ use maud::{Html, html};
 use model::acl::AclOperation;
 use tools::queries::{self, ComparedConfig, ConfigResourceType, Resource, ToolError};
 
+use crate::access::ALLOW_EVERYONE;
 use crate::failure::{Failure, or_missing};
 use crate::layout::table::{self, Table};
 use crate::layout::{self, View, format, link};
@@ -76,9 +77,9 @@ fn own_key(name: &str) -> Option<&'static Key> {
     config::own_keys().find(|key| key.name == name)
 }
 
-/// Returns true for a broker key of Ottla's own that holds no secret. A URL may have a password in it.
-pub fn is_plain_own_key(name: &str) -> bool {
-    own_key(name).is_some_and(|key| !key.is_sensitive() && !name.ends_with(".url"))
+/// Returns true for a key whose value brokers hide although it holds no secret. A URL may have a password in it.
+pub fn is_plain_key(name: &str) -> bool {
+    name == ALLOW_EVERYONE || own_key(name).is_some_and(|key| !key.is_sensitive() && !name.ends_with(".url"))
 }
 
 /// Returns the configs of a resource, sorted by key. For brokers, adds the keys that DescribeConfigs lists only if they
@@ -93,7 +94,7 @@ pub async fn read(visit: &mut Visit<'_>, owner: &Owner<'_>) -> Result<Vec<Compar
     }
     // A broker hides the values of the keys that Kafka does not know, as Kafka does. This node knows its own.
     let is_this_node = owner.resource.name == visit.console.node_id.to_string();
-    for config in configs.iter_mut().filter(|it| it.is_sensitive && is_plain_own_key(&it.key)) {
+    for config in configs.iter_mut().filter(|it| it.is_sensitive && is_plain_key(&it.key)) {
         if is_this_node && let Some(value) = visit.console.settings.as_ref().and_then(|it| it.get(&config.key)) {
             config.value = Some(value.clone());
             config.is_sensitive = false;
@@ -200,7 +201,7 @@ fn table<'a>(owner: &'a Owner<'a>, may_alter: bool) -> Table<'a, ComparedConfig>
 
 /// Renders the value of a configuration.
 pub fn value(config: &ComparedConfig) -> Html {
-    if config.is_sensitive && is_plain_own_key(&config.key) {
+    if config.is_sensitive && is_plain_key(&config.key) {
         html! { span.quiet { "set, but only that broker's console shows it" } }
     } else if config.is_sensitive && !config.is_default {
         html! { span.quiet { "(secret)" } }

@@ -143,7 +143,7 @@ impl Console {
     /// Gives the console the settings of its node. It keeps those of the authorizer, and Ottla's own.
     #[must_use]
     pub fn with_settings(self, mut settings: config::Settings) -> Self {
-        settings.retain(|key, _| access::AUTHORIZER_KEYS.contains(&key.as_str()) || configs::is_plain_own_key(key));
+        settings.retain(|key, _| access::AUTHORIZER_KEYS.contains(&key.as_str()) || configs::is_plain_key(key));
         Self { settings: Some(settings), ..self }
     }
 

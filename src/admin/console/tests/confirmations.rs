@@ -228,6 +228,19 @@ async fn brokers_list_the_keys_that_are_not_set_and_offer_only_those_that_can_ch
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_broker_shows_whether_it_allows_everyone_but_not_its_super_users() {
+    let key = "allow.everyone.if.no.acl.found";
+    let (_dir, running, console) = start(&[AUTHORIZER[0], AUTHORIZER[1], (key, "true")]).await;
+    for (key, is_secret) in [(key, false), ("super.users", true)] {
+        let fields = [("type", "broker"), ("name", "1"), ("filter", key)];
+        let (_, page) = get(&console, request("/configs", &fields, None)).await;
+        assert!(page.contains(&format!(">{key}<")) && !page.contains("only that broker"), "{key}: {page}");
+        assert_eq!(page.contains("(secret)"), is_secret, "{key}: {page}");
+    }
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_retention_says_that_expired_records_stay_in_a_segment_with_newer_ones() {
     let (_dir, running, console) = start(&[]).await;
     // The records are an hour apart.
