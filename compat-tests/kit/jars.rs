@@ -113,6 +113,8 @@ impl Jars {
         command
             .arg(format!("-Xmx{heap_mib}m"))
             .args(["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Djava.awt.headless=true"])
+            // Without these, Java warns on stderr about Kafka's compression libraries and its index files.
+            .args(["--enable-native-access=ALL-UNNAMED", "--sun-misc-unsafe-memory-access=allow"])
             .arg(format!("-Dottla.log={level}"))
             // Disable log4j's direct encoders, which share one buffer between all threads. Otherwise, when two tools
             // log at the same moment, the lines of one could end up in the output of the other.
