@@ -131,10 +131,10 @@ class Client:
             auto_offset_reset="earliest",
             heartbeat_interval_ms=300,
         )
-        # Fetches the topic's metadata first. Otherwise the member joins twice, and sometimes never gets its second
-        # assignment.
-        self.the_consumer.partitions_for_topic(topic)
         self.the_consumer.subscribe([topic])
+        # Fetches the metadata before the first poll. Otherwise the member joins again when the metadata arrives, and
+        # kafka-python drops the result of that second join if a poll times out during it.
+        self.the_consumer.topics()
 
     def poll(self):
         seen = self.the_consumer.poll(200)
