@@ -4,9 +4,8 @@ import subprocess
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
-T = TypeVar("T")
 Json = dict[str, Any]
 
 # The limit of every wait and command, in seconds.
@@ -24,7 +23,7 @@ def run(*command: str | Path, stdin: str = "") -> str:
     return done.stdout
 
 
-def wait(what: str, state: Callable[[], T | None]) -> T:
+def wait[T](what: str, state: Callable[[], T | None]) -> T:
     """Returns the first true result of `state`. Failures count as false."""
     deadline = time.monotonic() + PATIENCE
     last: object = None

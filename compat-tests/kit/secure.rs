@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
 
 use super::broker::Node;
 use super::{Layout, port};
@@ -131,6 +131,8 @@ impl Authority {
         let mut params = CertificateParams::new(Vec::new())?;
         params.distinguished_name.push(DnType::CommonName, "authority");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        // Python verifies strictly: it requires this key usage, and the authority's key id in each issued certificate.
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
         std::fs::write(folder.join("ca.pem"), params.self_signed(&key)?.pem())?;
         Ok(Self { folder: folder.to_owned(), issuer: Issuer::new(params, key) })
     }
@@ -152,6 +154,7 @@ impl Authority {
         let key = KeyPair::generate()?;
         let mut params = CertificateParams::new(["localhost", "127.0.0.1"].map(str::to_owned))?;
         params.distinguished_name.push(DnType::CommonName, name);
+        params.use_authority_key_identifier_extension = true;
         change(&mut params);
         let (certificate, key) = (params.signed_by(&key, &self.issuer)?.pem(), key.serialize_pem());
         self.write(&format!("{name}.pem"), &certificate)?;
