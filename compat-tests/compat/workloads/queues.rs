@@ -66,8 +66,11 @@ fn worker_of_the_manual(harness: &Harness, name: &str) -> Result<String> {
     let broker = Broker::start(harness.options.against, &folder.join("broker"), Layout::default())?;
     let page = std::fs::read_to_string(paths::checkout()?.join(PAGE))?;
     std::os::unix::fs::symlink(std::path::absolute(paths::ottla()?)?, folder.join("ottla"))?;
-    std::fs::write(folder.join("script.sh"), format!("PATH=$PWD:$PATH\n{}", manual::blocks(&page)?.concat()))?;
-    let (python, mut bash) = (PYTHON.command()?, Command::new("timeout"));
+    let python = PYTHON.command()?;
+    // The installed packages fit only one version of Python.
+    let preamble = format!("PATH=$PWD:$PATH\npython3() {{ {} \"$@\"; }}\n", python.get_program().display());
+    std::fs::write(folder.join("script.sh"), preamble + &manual::blocks(&page)?.concat())?;
+    let mut bash = Command::new("timeout");
     bash.args(["--signal=KILL", "200", "bash", "-euo", "pipefail", "script.sh"]);
     bash.envs(python.get_envs().filter_map(|(key, value)| Some((key, value?))));
     bash.env("KAFKA_BOOTSTRAP_SERVERS", broker.address()).env_remove("OTTLA_PROFILE");
