@@ -159,6 +159,8 @@ fn compress(codec: i16, bytes: Vec<u8>) -> Result<Vec<u8>> {
         3 => {
             let mut out = lz4_flex::frame::FrameEncoder::new(Vec::new());
             out.write_all(&bytes)?;
+            // The flush keeps the content size out of the frame, as in the frames of real clients.
+            out.flush()?;
             out.finish()?
         }
         4 => zstd::encode_all(&*bytes, 3)?,

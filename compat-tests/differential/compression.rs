@@ -83,6 +83,8 @@ fn lz4(records: &[u8]) -> Result<Streams> {
     let frame = |info: FrameInfo, bytes: &[u8]| -> Result<Vec<u8>> {
         let mut out = FrameEncoder::with_frame_info(info.block_size(BlockSize::Max64KB), Vec::new());
         out.write_all(bytes)?;
+        // Without the flush, every frame of one block would state its content size.
+        out.flush()?;
         Ok(out.finish()?)
     };
     let plain = || FrameInfo::new().block_mode(BlockMode::Independent);

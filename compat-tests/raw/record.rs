@@ -183,6 +183,8 @@ fn compressed(codec: Codec, payload: Vec<u8>) -> Result<Vec<u8>> {
         Codec::Lz4 => {
             let mut out = lz4_flex::frame::FrameEncoder::new(Vec::new());
             out.write_all(&payload)?;
+            // The flush keeps the content size out of the frame, as in the frames of real clients.
+            out.flush()?;
             out.finish()?
         }
         Codec::Zstd => zstd::encode_all(payload.as_slice(), 0)?,
