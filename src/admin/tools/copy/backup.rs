@@ -87,8 +87,8 @@ pub async fn run(options: &Options, args: &BackupArgs) -> Result<Report, ToolErr
         return Ok(transfer.report(DONE, None));
     }
 
-    folder::create(&args.to).map_err(|error| unwritable(&args.to, &error))?;
     let mut signals = interruption::take_over();
+    folder::create(&args.to).map_err(|error| unwritable(&args.to, &error))?;
     let write = async {
         let mut manifest = Manifest { version: manifest::VERSION, created_at_ms, topics: Vec::new() };
         for topic in planned {
