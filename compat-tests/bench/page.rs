@@ -1,5 +1,5 @@
 //! Writes the results into the manual. The reference page is generated whole, and the page on performance takes its
-//! figures and plots from there. All figures on both are of one build on one kind of machine.
+//! figures and plots from there.
 
 mod machine;
 mod performance;
@@ -13,7 +13,7 @@ use anyhow::Result;
 use super::sheet::Sheet;
 
 /// Updates the pages and the plots in `docs`. `method` says what was run, and what has disturbed it. Returns the titles
-/// of the rows of `performance.md` that this build has no figure for.
+/// of the rows of `performance.md` that have no figure.
 ///
 /// # Errors
 /// A page cannot be read or written, or the machine cannot be described.
@@ -23,7 +23,8 @@ pub fn write(docs: &Path, sheet: &Sheet, method: &str) -> Result<Vec<String>> {
     let reference = reference::page(&std::fs::read_to_string(&reference_path)?, sheet, &machine, method);
     std::fs::write(reference_path, &reference)?;
     let performance_path = docs.join("performance.md");
-    let filled = performance::fill(&std::fs::read_to_string(&performance_path)?, &reference, &machine);
+    let filled =
+        performance::fill(&std::fs::read_to_string(&performance_path)?, &reference, &reference::machines(&reference));
     std::fs::write(performance_path, filled.text)?;
     for plot in filled.plots {
         plot::plot(&docs.join(plot.file), &format!("{} (shorter is better)", plot.caption), &plot.ratios)?;

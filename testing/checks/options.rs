@@ -141,7 +141,7 @@ pub struct Bench {
     /// The records a second of all 50 producers in `steady-keyed`
     #[arg(long, value_name = "N", default_value_t = 200)]
     pub keyed_rate: u64,
-    /// Writes docs/reference/bench.md and the figures of docs/performance.md. Drops the figures of any other build
+    /// Writes docs/reference/bench.md and the figures of docs/performance.md. Workloads that are not run keep theirs
     #[arg(long)]
     pub page: bool,
     /// Fails if a target is missed or a broker does not settle; without --only, also runs `compat --tight`

@@ -2,7 +2,7 @@
 //!
 //! - A row `| words <!-- title --> | ... |` gets the unit, Ottla's figure, Kafka's and the ratio of the row with that
 //!   title, as far as it has cells for them.
-//! - A line that ends with `<!-- machine -->` gets the description of the machine.
+//! - A line that ends with `<!-- machine -->` gets the description of the builds and machines.
 //! - An image is a plot of the ratios in the table above it.
 
 const TITLE_START: &str = " <!-- ";
@@ -14,7 +14,7 @@ const NOT_SETTLED: &str = "not settled";
 pub struct Filled {
     pub text: String,
     pub plots: Vec<Plot>,
-    /// The titles that the reference page lacks. Their rows are emptied, so that no figure of another build stays.
+    /// The titles that the reference page lacks. Their rows are emptied, so that no outdated figure stays.
     pub missing: Vec<String>,
 }
 

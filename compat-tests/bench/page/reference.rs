@@ -6,17 +6,20 @@ use crate::bench::sheet::{Line, Sheet};
 use crate::bench::workloads::{self, Workload};
 
 const SECTION: &str = "\n## ";
+const MACHINE: &str = "Build and machine: ";
 
 const INTRODUCTION: &str = "# Bench
 
 All figures of `cargo x bench`, which writes this page with `--page`. [Performance](../performance.md) explains those
-that matter most. They are of one build on one kind of machine:
+that matter most. Each section names the build and the machine that it was measured with.
 ";
 
 const METHOD: &str = "## Method
 
 - Both brokers get the same `server.properties`, and run one after the other. They share the cores with their clients.
   Kafka has the heap and the garbage collector of `kafka-server-start.sh`.
+- Neither broker syncs a record before it answers, except in `durable`. A single Ottla node would by default, so the
+  file turns that off: it sets `log.flush.interval.messages` to Kafka's default value.
 - A broker runs each load until it has *settled*: its CPU for a unit of work has stopped falling, and its JIT compilers
   are at rest. That is when the median of the last three windows is at most 3 % below that of the three before, and the
   compilers take at most 5 % of its CPU or 1 % of a core. A window has 10 seconds on a cluster, and at least 5 on one
@@ -37,28 +40,38 @@ To repeat a part, name it: `cargo x bench --only steady,tools`. To compare two b
 and set `OTTLA_BASELINE` to the other executable.
 ";
 
-/// Returns the page with a section for each workload that the sheet has whole. The other sections of the `old` page stay
-/// only if they are of the same build and machine, so that a long run can be made in parts.
+/// Returns the page with a section for each workload that the sheet has whole. The other sections of the `old` page stay,
+/// so that a long run can be made in parts. A workload that has failed loses its figures.
 pub fn page(old: &str, sheet: &Sheet, machine: &str, method: &str) -> String {
-    let is_same_build = old.lines().any(|line| line == machine);
+    let method = format!("{method}\n{MACHINE}{machine}");
     let minutes: u64 = workloads::ALL.iter().map(|workload| workload.minutes).sum();
-    let mut page =
-        format!("{INTRODUCTION}\n{machine}\n\nThe whole bench takes about {minutes} minutes on two cores.\n\n{METHOD}");
+    let mut page = format!("{INTRODUCTION}\nThe whole bench takes about {minutes} minutes on two cores.\n\n{METHOD}");
     for workload in &workloads::ALL {
         let heading = format!("`{}`\n", workload.name);
         let lines: Vec<&Line> = sheet.lines.iter().filter(|line| line.workload == workload.name).collect();
-        let is_measured = !lines.is_empty() && !sheet.failures.contains_key(workload.name);
+        let has_failed = sheet.failures.contains_key(workload.name);
         let old_body = old.split(SECTION).find_map(|section| section.strip_prefix(&heading));
-        let body = if is_measured {
-            section(workload, &lines, method)
-        } else if is_same_build && let Some(body) = old_body {
+        let body = if !has_failed && !lines.is_empty() {
+            section(workload, &lines, &method)
+        } else if !has_failed && let Some(body) = old_body {
             body.to_owned()
         } else {
-            format!("\n{}\n\nNot measured with this build.\n", workload.about)
+            format!("\n{}\n\nNot measured.\n", workload.about)
         };
         page += &format!("{SECTION}{heading}{body}");
     }
     page
+}
+
+/// Returns the builds and machines that the sections of a page name, each of them once.
+pub fn machines(page: &str) -> String {
+    let mut machines = Vec::new();
+    for machine in page.lines().filter_map(|line| line.strip_prefix(MACHINE)) {
+        if !machines.contains(&machine) {
+            machines.push(machine);
+        }
+    }
+    machines.join(" Some rows: ")
 }
 
 fn section(workload: &Workload, lines: &[&Line], method: &str) -> String {
@@ -123,19 +136,23 @@ mod tests {
     }
 
     #[test]
-    fn a_run_keeps_the_other_sections_only_of_the_same_build() {
+    fn a_run_keeps_the_other_sections_and_names_their_builds() {
         let first = page("", &sheet("load", "earlier"), "build 1", "how");
         let same = page(&first, &sheet("start", "later"), "build 1", "how");
         assert!(same.contains("| earlier |") && same.contains("| later |"));
         assert_eq!(page(&same, &Sheet::default(), "build 1", "how"), same);
         assert!(!page(&same, &sheet("load", "again"), "build 1", "how").contains("| earlier |"));
-        assert!(!page(&first, &sheet("start", "later"), "build 2", "how").contains("| earlier |"));
+        assert_eq!(machines(&same), "build 1");
+        let mixed = page(&same, &sheet("start", "later"), "build 2", "how");
+        assert!(mixed.contains("| earlier |"));
+        assert_eq!(machines(&mixed), "build 1 Some rows: build 2");
     }
 
     #[test]
     fn a_workload_that_has_failed_is_not_published() {
         let mut sheet = sheet("load", "partial");
+        let old = page("", &sheet, "build", "how");
         sheet.fail("load", &anyhow::anyhow!("the broker has exited"));
-        assert!(!page("", &sheet, "build", "how").contains("| partial |"));
+        assert!(!page(&old, &sheet, "build", "how").contains("| partial |"));
     }
 }
