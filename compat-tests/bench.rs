@@ -1,6 +1,7 @@
 //! `cargo x bench`: compares Ottla with Apache Kafka, or with another build of itself. These contenders run one after
 //! the other. The results are printed as a table of medians and ratios.
 
+mod administration;
 mod aged;
 mod beside;
 mod cleaning;
@@ -12,6 +13,7 @@ mod connections;
 pub mod contender;
 mod copies;
 mod crowd;
+mod durable;
 mod encrypted;
 mod hung;
 mod idle;
@@ -87,7 +89,7 @@ pub fn bench(options: &Bench) -> Result<bool> {
         let arguments: Vec<String> = std::env::args().skip(1).collect();
         let method = format!("Measured by `cargo x {}`.\n{noise}", arguments.join(" "));
         for title in page::write(&paths::checkout()?.join("docs"), &sheet, &method)? {
-            show(&format!("docs/performance.md has no figure of this build for: {title}"));
+            show(&format!("docs/performance.md has no figure for: {title}"));
         }
     }
     ensure!(sheet.failures.is_empty(), "these workloads have failed: {:#?}", sheet.failures);

@@ -22,27 +22,41 @@ const COLD: &str = "cold";
 const COLD_BYTES_PER_SECOND: f64 = 100e6;
 /// The size of the writes that are synced one after the other.
 const WRITTEN_BACK: u64 = 128 << 20;
+/// The least length of a round beside the flood. One stall delays all the requests that are due in it, so in a round of
+/// two seconds, a single stall of over 20 ms would decide the 99th percentile.
+const FLOOD_SECONDS: u64 = 10;
 
 /// # Errors
 /// The broker fails.
-pub fn busy_disk(node: &Running, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
+pub fn cold_reader(node: &Running, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
     let address = node.address();
     let cold_folder = node.site.log_dir().context("the broker has no log directory")?.join(format!("{COLD}-0"));
     let mut connection = Connection::open(&address)?;
-    let mut topics = (0..).map(|number| format!("beside-{number}"));
+    let mut topics = (0..).map(|number| format!("reader-{number}"));
     let cold_bytes = plan.bytes / 4;
     admin::create(&mut connection, COLD, 1)?;
     throughput::produce(&address, COLD, 1, cold_bytes)?;
     settling::measure(plan, plan.short_window(), node.site.name, sheet, |sheet| {
-        round(node, plan, &topics.next().unwrap_or_default(), "a cold reader", sheet, &|_| {
+        round(node, plan.short_seconds(), &topics.next().unwrap_or_default(), "a cold reader", sheet, &|_| {
             forget_cached(&cold_folder)?;
             let mut reader = Connection::open(&address)?;
             Ok(throughput::consume_over(&mut reader, COLD, &[0], cold_bytes, Some(COLD_BYTES_PER_SECOND))?.1)
         })
     })?;
-    node.delete_topic(COLD)?;
+    node.delete_topic(COLD)
+}
+
+/// # Errors
+/// The broker fails.
+pub fn flood(node: &Running, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
+    let address = node.address();
+    let mut topics = (0..).map(|number| format!("flood-{number}"));
     settling::measure(plan, plan.short_window(), node.site.name, sheet, |sheet| {
-        round(node, plan, &topics.next().unwrap_or_default(), "heavy write-back", sheet, &|topic| {
+        let mut seconds = plan.short_seconds();
+        if sheet.is_warmed_up() && !plan.is_quick {
+            seconds = seconds.max(FLOOD_SECONDS);
+        }
+        round(node, seconds, &topics.next().unwrap_or_default(), "heavy write-back", sheet, &|topic| {
             let (_, bytes) = throughput::produce_into(&address, topic, &[1], WRITTEN_BACK)?;
             rustix::fs::sync();
             Ok(bytes)
@@ -54,7 +68,7 @@ pub fn busy_disk(node: &Running, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
 /// partition 1 it may use, and returns the bytes that it has moved.
 fn round(
     node: &Running,
-    plan: &Plan,
+    seconds: u64,
     topic: &str,
     what: &str,
     sheet: &mut Sheet,
@@ -75,7 +89,7 @@ fn round(
             }
             anyhow::Ok((bytes, watch.elapsed()))
         });
-        let histogram = latency::measure(&node.address(), Pace { topic, ..BRISK }, plan.short_seconds());
+        let histogram = latency::measure(&node.address(), Pace { topic, ..BRISK }, seconds);
         is_over.store(true, Relaxed);
         (histogram, working.join())
     });

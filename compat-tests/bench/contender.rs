@@ -14,6 +14,7 @@ use crate::wait;
 
 const TIMEOUT: Duration = Duration::from_secs(600);
 const SCRAPE_INTERVAL: Duration = Duration::from_secs(5);
+const FLUSH_MESSAGES: &str = "log.flush.interval.messages";
 
 /// A broker to measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,7 +63,7 @@ impl Contender {
         let mut layout = Layout { is_measured: true, ..layout };
         // Compare equal work: Kafka does not sync for a leader that is alone in its ISR. This value is Kafka's default,
         // and spelling it out turns Ottla's syncs off. A workload's own value comes later in the file, and so wins.
-        layout.extra.insert(0, ("log.flush.interval.messages".to_owned(), i64::MAX.to_string()));
+        layout.extra.insert(0, (FLUSH_MESSAGES.to_owned(), i64::MAX.to_string()));
         Ok(match self {
             Self::Ottla | Self::Kafka => layout,
             Self::Metrics => layout.with("ottla.metrics.listener", "0"),
@@ -142,6 +143,16 @@ impl Site {
         let node = node.with_layout(name.layout(node.layout().clone())?)?;
         node.format(name.kind())?;
         Ok(Self { name, node })
+    }
+
+    /// Removes the setting with which [`Contender::layout`] turns Ottla's syncs off.
+    ///
+    /// # Errors
+    /// The configuration cannot be written.
+    pub fn with_default_syncs(self) -> Result<Self> {
+        let mut layout = self.node.layout().clone();
+        layout.extra.retain(|(key, _)| key != FLUSH_MESSAGES);
+        Ok(Self { name: self.name, node: self.node.with_layout(layout)? })
     }
 
     pub fn address(&self) -> String {

@@ -67,7 +67,7 @@ pub fn transfer(
 
 /// Adds the rate of the work in `usage`, for a second and for a second of the broker's CPU.
 pub fn add_rates(title: &str, usage: &Usage, contender: Contender, sheet: &mut Sheet) {
-    sheet.add(title, Unit::PerSecond, NOT_WORSE, contender, usage.work / usage.wall.as_secs_f64());
+    sheet.add(title, Unit::PerSecond, NOT_WORSE, contender, usage.rate());
     sheet.add(&format!("{title} for each second of CPU"), Unit::PerCpuSecond, NOT_WORSE, contender, 1.0 / usage.cost());
 }
 

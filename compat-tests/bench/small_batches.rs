@@ -13,7 +13,7 @@ use super::three::Three;
 use crate::kit::{Stopwatch, stopwatch};
 use crate::raw::{Connection, admin, frames};
 
-const TOPIC: &str = "small";
+pub const TOPIC: &str = "small";
 
 /// # Errors
 /// A node fails, or refuses a batch.
@@ -30,7 +30,10 @@ pub fn at_full_speed(cluster: &Three, _: &Path, plan: &Plan, sheet: &mut Sheet) 
 }
 
 /// Returns the number of batches. Each partition has a connection, because Kafka handles the requests of one in turn.
-fn produce(address: &str, partitions: &[i32], length: Duration) -> Result<usize> {
+///
+/// # Errors
+/// A batch is refused.
+pub fn produce(address: &str, partitions: &[i32], length: Duration) -> Result<usize> {
     let batch = crate::raw::batch([&[7; 100][..]], None, i64::try_from(stopwatch::now_ms())?)?;
     let mut producers = Vec::new();
     for partition in partitions {

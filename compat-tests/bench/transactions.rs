@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use super::contender::Running;
 use super::load;
 use super::plan::Plan;
-use super::settling::{self, Meter};
+use super::settling::{self, Meter, Usage};
 use super::sheet::Sheet;
 use super::three::ended;
 use super::throughput::RECORD;
@@ -23,22 +23,41 @@ const OPTIONS: BatchOptions = BatchOptions { codec: Codec::None, producer: None,
 /// # Errors
 /// The broker fails, or refuses a request.
 pub fn at_full_speed(node: &Running, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
-    admin::create(&mut Connection::open(&node.address())?, TOPIC, PRODUCERS)?;
-    let mut producers =
-        (0..PRODUCERS).map(|number| Producer::new(&node.address(), number)).collect::<Result<Vec<_>>>()?;
+    let mut producers = Producers::new(node)?;
     settling::measure(plan, plan.short_window(), node.site.name, sheet, |sheet| {
-        let meter = Meter::start([&node.process])?;
-        let committed = std::thread::scope(|scope| {
-            let running =
-                Vec::from_iter(producers.iter_mut().map(|it| scope.spawn(move || it.run(plan.short_window()))));
-            running.into_iter().map(ended).sum::<Result<u64>>()
-        })?;
-        ensure!(committed > 0, "no transaction was committed");
-        let usage = meter.read(committed as f64)?;
+        let usage = producers.run(node, plan.short_window())?;
         load::add_rates("transactions", &usage, node.site.name, sheet);
         Ok(usage)
     })?;
     node.delete_topic(TOPIC)
+}
+
+pub struct Producers(Vec<Producer>);
+
+impl Producers {
+    /// Creates the topic and its producers.
+    ///
+    /// # Errors
+    /// The broker refuses a request.
+    pub fn new(node: &Running) -> Result<Self> {
+        admin::create(&mut Connection::open(&node.address())?, TOPIC, PRODUCERS)?;
+        let producers = (0..PRODUCERS).map(|number| Producer::new(&node.address(), number));
+        Ok(Self(producers.collect::<Result<_>>()?))
+    }
+
+    /// Runs all producers at once. The work is the number of their transactions.
+    ///
+    /// # Errors
+    /// The broker fails, or refuses a request.
+    pub fn run(&mut self, node: &Running, length: Duration) -> Result<Usage> {
+        let meter = Meter::start([&node.process])?;
+        let committed = std::thread::scope(|scope| {
+            let running = Vec::from_iter(self.0.iter_mut().map(|it| scope.spawn(move || it.run(length))));
+            running.into_iter().map(ended).sum::<Result<u64>>()
+        })?;
+        ensure!(committed > 0, "no transaction was committed");
+        meter.read(committed as f64)
+    }
 }
 
 struct Producer {

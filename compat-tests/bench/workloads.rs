@@ -9,9 +9,9 @@ use super::plan::Plan;
 use super::sheet::Sheet;
 use super::three::Three;
 use super::{
-    aged, beside, cleaning, codecs, connections, copies, crowd, encrypted, hung, idle, java_tools, large_host, load,
-    mirror, neighbours, replicated, share_groups, sizing, small_batches, stall, start, steady, sustained, throttled,
-    transactions, wide,
+    administration, aged, beside, cleaning, codecs, connections, copies, crowd, durable, encrypted, hung, idle,
+    java_tools, large_host, load, mirror, neighbours, replicated, share_groups, sizing, small_batches, stall, start,
+    steady, sustained, throttled, transactions, wide,
 };
 
 pub struct Workload {
@@ -33,7 +33,7 @@ pub enum Brokers {
     Own(fn(&Path, &Plan, &[Contender], &mut Sheet) -> Result<()>),
 }
 
-pub static ALL: [Workload; 31] = [
+pub static ALL: [Workload; 34] = [
     Workload {
         name: "steady-plain",
         minutes: 7,
@@ -106,10 +106,17 @@ pub static ALL: [Workload; 31] = [
                 Latency is the time from when they were due to be sent until the response.",
     },
     Workload {
-        name: "beside",
-        minutes: 5,
-        brokers: Brokers::Node(beside::busy_disk),
-        about: "The writes of `latency`, while another client reads 100 MB/s from the disk, or floods it with writes.",
+        name: "beside-reader",
+        minutes: 3,
+        brokers: Brokers::Node(beside::cold_reader),
+        about: "The writes of `latency`, while another client reads 100 MB/s from the disk.",
+    },
+    Workload {
+        name: "beside-flood",
+        minutes: 4,
+        brokers: Brokers::Node(beside::flood),
+        about: "The writes of `latency`, while another client floods the disk: it writes 128 MiB at full speed, syncs\n\
+                all files, and starts again. A round has at least 10 seconds.",
     },
     Workload {
         name: "throttled",
@@ -145,6 +152,22 @@ pub static ALL: [Workload; 31] = [
         brokers: Brokers::Node(share_groups::at_full_speed),
         about: "A new share group works off a backlog of records of 100 bytes on one node. Each of its four members\n\
                 has one partition, fetches 500 records at a time, and accepts them with its next fetch.",
+    },
+    Workload {
+        name: "durable",
+        minutes: 13,
+        brokers: Brokers::Own(durable::rounds),
+        about: "A new node of Ottla has its default settings, so it syncs before it answers acks=all. Kafka has its\n\
+                default, which does not sync, and then `flush.messages=1` for all topics. Ottla is measured once for\n\
+                both rows. *Batches* have 16 KiB, one for each partition in a request, with five requests in flight.\n\
+                *One record* has 100 bytes, and its time is the mean. *Transactions* are those of `transactions`.",
+    },
+    Workload {
+        name: "administration",
+        minutes: 8,
+        brokers: Brokers::Own(administration::rounds),
+        about: "A new node has 4,500 empty topics with one partition each. A client asks about all of them, one request\n\
+                at a time. The figures are the mean time and the CPU for one request.",
     },
     Workload {
         name: "tls",

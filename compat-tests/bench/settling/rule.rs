@@ -52,6 +52,11 @@ impl Usage {
         self.cpu.as_secs_f64() / self.work
     }
 
+    /// Returns the units of work in a second.
+    pub fn rate(&self) -> f64 {
+        self.work / self.wall.as_secs_f64()
+    }
+
     pub fn compiling_share(&self) -> f64 {
         if self.cpu.is_zero() { 0.0 } else { self.compiling.div_duration_f64(self.cpu) }
     }
