@@ -355,13 +355,9 @@ impl Log {
                 let message = format!("an abort marker may be missing after offset {}", segment.base);
                 return Err(StorageError::Corrupt(message).into());
             }
-            for txn in segment.aborted().inspect_err(|_| culprit.set(Some(segment.clone())))? {
-                if txn.last_offset >= from && txn.first_offset < upto {
-                    found.push(txn);
-                }
-                if txn.last_stable_offset >= upto {
-                    return Ok(found);
-                }
+            let search = segment.search_aborted(&(from..upto), &mut found);
+            if search.inspect_err(|_| culprit.set(Some(segment.clone())))?.is_break() {
+                break;
             }
         }
         Ok(found)

@@ -1,7 +1,7 @@
 //! A segment: its `.log` file, its indexes, and the state kept in memory (`LogSegment`).
 
 use std::io;
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -499,6 +499,18 @@ impl Segment {
         match self.has_aborted() {
             true => txn_index::parse(&self.read_whole(TXN_INDEX)?),
             false => Ok(Vec::new()),
+        }
+    }
+
+    /// Adds the aborted transactions that overlap `offsets` to `found`, as [`txn_index::search`] does.
+    pub(super) fn search_aborted(
+        &self,
+        offsets: &Range<Offset>,
+        found: &mut Vec<AbortedTxn>,
+    ) -> io::Result<ControlFlow<()>> {
+        match self.has_aborted() {
+            true => txn_index::search(&*self.open(TXN_INDEX)?, offsets, found),
+            false => Ok(ControlFlow::Continue(())),
         }
     }
 
