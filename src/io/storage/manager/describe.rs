@@ -1,8 +1,10 @@
 //! Sizes of log directories and logs, for DescribeLogDirs (KIP-113, KIP-827).
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use host::sync::RwLock;
 use model::{DirectoryId, TopicPartition};
 use sorting::Order as _;
 
@@ -42,10 +44,16 @@ pub struct LogInfo {
     pub is_future: bool,
 }
 
+/// Partition numbers by topic name.
+type Requested<'a> = BTreeMap<&'a str, BTreeSet<i32>>;
+
 impl LogManager {
-    /// Returns all log directories, with the sizes of all logs.
-    pub fn describe(&self) -> Vec<DirInfo> {
-        let (logs, future_logs) = (self.all_hosted(), self.all_future_logs());
+    /// Returns all log directories, with the sizes of the `requested` logs, or of all logs if it is `None`.
+    pub fn describe(&self, requested: Option<&Requested<'_>>) -> Vec<DirInfo> {
+        let (logs, future_logs) = match requested {
+            Some(requested) => (look_up(&self.logs, requested), look_up(&self.future_logs, requested)),
+            None => (self.all_hosted(), self.all_future_logs()),
+        };
         let describe = |dir: &Arc<LogDir>| {
             let space = host::fs::total_and_usable_space(dir.path()).ok().filter(|_| dir.is_online());
             let bytes = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
@@ -73,4 +81,21 @@ impl LogManager {
         };
         self.dirs().map(describe).collect()
     }
+}
+
+fn look_up(
+    logs: &RwLock<BTreeMap<TopicPartition, Hosted>>,
+    requested: &Requested<'_>,
+) -> Vec<(TopicPartition, Hosted)> {
+    let mut found = Vec::new();
+    for (&topic, partitions) in requested {
+        let (Some(&first), Some(&last)) = (partitions.first(), partitions.last()) else { continue };
+        let range = TopicPartition::new(topic, first)..=TopicPartition::new(topic, last);
+        for (id, hosted) in logs.read().range(range) {
+            if partitions.contains(&id.partition.0) {
+                found.push((id.clone(), hosted.clone()));
+            }
+        }
+    }
+    found
 }

@@ -79,7 +79,7 @@ fn a_future_log_replaces_the_current_one() {
         "the first step should only set the log start offset"
     );
     let lags = |logs: &LogManager| -> Vec<(bool, i64)> {
-        logs.describe().iter().flat_map(|dir| dir.logs.iter().map(|log| (log.is_future, log.offset_lag))).collect()
+        logs.describe(None).iter().flat_map(|dir| dir.logs.iter().map(|log| (log.is_future, log.offset_lag))).collect()
     };
     assert_eq!(lags(logs), [(false, 0), (true, 7)]);
     current.begin_epoch(LeaderEpoch(5)).unwrap();

@@ -44,7 +44,7 @@ impl Handle<DescribeLogDirs> for Node {
         let wants_remote = own_fields::is_requested::<RemoteLog>(&request.0.unknown_tagged_fields);
         let mut results = Vec::new();
         let mut cordoned = Vec::new();
-        for dir in self.replicas.logs.describe() {
+        for dir in self.replicas.logs.describe(request.0.topics.is_some().then_some(&requested)) {
             cordoned.push(dir.is_cordoned);
             let described = Dir::default().with_log_dir(text(dir.path.to_string_lossy()));
             if dir.is_offline {
@@ -53,11 +53,6 @@ impl Handle<DescribeLogDirs> for Node {
             }
             let mut topics: BTreeMap<TopicName, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
             for log in &dir.logs {
-                let requested_partitions = requested.get(log.id.topic.as_str());
-                let is_requested = requested_partitions.is_some_and(|it| it.contains(&log.id.partition.0));
-                if request.0.topics.is_some() && !is_requested {
-                    continue;
-                }
                 let mut fields = TaggedFields::new();
                 if wants_remote
                     && !log.is_future
