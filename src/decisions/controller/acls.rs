@@ -1,6 +1,6 @@
 //! ACLs (`AclControlManager`).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use metadata::records::{AccessControlEntryRecord, RemoveAccessControlEntryRecord};
 use metadata::{Image, MetadataVersion};
@@ -80,11 +80,6 @@ fn check_host(image: &Image, host: &str) -> Result<(), ApiError> {
 /// Deletes the ACLs that match any of the filters. The reply lists the ACLs that each filter matched.
 pub(crate) fn delete_acls(image: &Image, filters: &[AclFilter]) -> Decision {
     let reject = |error| Decision::reply(Reply::DeleteAcls(Err(error)));
-    let all: Vec<(&Acl, Uuid)> = image.acls.iter().collect();
-    let mut by_name: BTreeMap<&str, Vec<(&Acl, Uuid)>> = BTreeMap::new();
-    for &(acl, id) in &all {
-        by_name.entry(acl.resource_name.as_str()).or_default().push((acl, id));
-    }
     let (mut deleted, mut results) = (BTreeSet::new(), Vec::new());
     let (mut comparisons, mut repeated_bytes) = (0, 0);
     for filter in filters {
@@ -92,12 +87,8 @@ pub(crate) fn delete_acls(image: &Image, filters: &[AclFilter]) -> Decision {
             results.push(Err(error));
             continue;
         }
-        let candidates = match filter.resource_name.as_deref() {
-            Some(name) if filter.pattern_type != PatternType::Match => by_name.get(name),
-            _ => Some(&all),
-        };
         let mut matching = Vec::new();
-        for &(acl, id) in candidates.into_iter().flatten() {
+        for (acl, id) in image.acls.candidates(filter) {
             comparisons += 1;
             if filter.matches(acl) {
                 if !deleted.insert(id) {

@@ -103,6 +103,14 @@ impl Client {
         &self.host
     }
 
+    /// Returns the ACLs that apply to this client, in no particular order. It does not look at those of other users.
+    fn acls<'a>(&'a self, acls: &'a Acls) -> impl Iterator<Item = &'a Acl> {
+        let of_user = acls.of_principal(&self.principal).chain(acls.of_principal(WILDCARD_PRINCIPAL));
+        // A DENY ACL may apply through a group that the client's token does not name, so consider all groups.
+        let of_groups = self.groups.iter().flat_map(|_| acls.of_principal_type(GROUP_PREFIX));
+        of_user.chain(of_groups).filter(|acl| self.matches(acl))
+    }
+
     fn matches(&self, acl: &Acl) -> bool {
         let principal_matches = acl.principal == self.principal
             || acl.principal == WILDCARD_PRINCIPAL
@@ -121,7 +129,7 @@ impl Client {
 /// group, for example if the issuer has left the groups out. In that case a DENY ACL applies, and an ALLOW ACL does
 /// not.
 fn applies_to_groups(acl: &Acl, groups: &UserGroups) -> bool {
-    let Some(group) = acl.principal.strip_prefix("Group:") else { return false };
+    let Some(group) = acl.principal.strip_prefix(GROUP_PREFIX) else { return false };
     match acl.permission_type {
         AclPermissionType::Allow => groups.names.contains(group),
         _ => groups.may_include(group),
@@ -133,12 +141,14 @@ pub fn denial_of_groups<'a>(acls: &'a Acls, groups: &UserGroups) -> Option<&'a A
     if groups.is_empty() {
         return None;
     }
-    let mut all = acls.iter().map(|(acl, _)| acl);
-    all.find(|acl| acl.permission_type == AclPermissionType::Deny && applies_to_groups(acl, groups))
+    let of_groups = acls.of_principal_type(GROUP_PREFIX);
+    of_groups.filter(|acl| acl.permission_type == AclPermissionType::Deny && applies_to_groups(acl, groups)).min()
 }
 
 /// The ACL principal that matches all users.
 const WILDCARD_PRINCIPAL: &str = "User:*";
+/// The start of an ACL principal that names a group of users.
+const GROUP_PREFIX: &str = "Group:";
 
 impl Authorizer {
     /// Reads `super.users` and `allow.everyone.if.no.acl.found`.
@@ -208,9 +218,9 @@ impl Authorizer {
         let mut all_allowed = false;
         let is_relevant = |acl: &&Acl| {
             let operation_matches = acl.operation == operation || acl.operation == AclOperation::All;
-            acl.resource_type == resource_type && operation_matches && client.matches(acl)
+            acl.resource_type == resource_type && operation_matches
         };
-        for acl in acls.iter().map(|(acl, _)| acl).filter(is_relevant) {
+        for acl in client.acls(acls).filter(is_relevant) {
             let name = acl.resource_name.as_str();
             match (acl.permission_type, acl.pattern_type) {
                 (AclPermissionType::Deny, PatternType::Literal) if name == WILDCARD => return false,
@@ -255,16 +265,7 @@ impl<'a> Search<'a> {
     /// `*a`, where `*` is followed by more characters.
     fn scan(&mut self, acls: &'a Acls, name: &str, first_pattern: PatternType) -> Option<&'a Acl> {
         let (resource_type, resource_name) = self.resource;
-        let start_key = |name: &str| Acl {
-            resource_type,
-            resource_name: name.to_owned(),
-            pattern_type: first_pattern,
-            principal: String::new(),
-            host: String::new(),
-            operation: AclOperation::Unknown,
-            permission_type: AclPermissionType::Unknown,
-        };
-        let mut candidates = acls.starting_at(start_key(name));
+        let mut candidates = acls.starting_at(resource_type, name, first_pattern);
         while let Some(acl) = candidates.next().filter(|acl| acl.resource_type == resource_type) {
             let common = common_prefix(resource_name, &acl.resource_name);
             let is_literal = acl.pattern_type == PatternType::Literal;
@@ -276,7 +277,7 @@ impl<'a> Search<'a> {
                 // This ACL's name is not a prefix of the resource name. Jump ahead to the ACLs for `common`, the prefix
                 // that both names share. None of the names in between can be a prefix either. For example, for the
                 // resource `foobar`, an ACL for `fooa` makes us jump to `foo`.
-                candidates = acls.starting_at(start_key(common));
+                candidates = acls.starting_at(resource_type, common, first_pattern);
                 continue;
             }
             self.is_covered = true;

@@ -43,7 +43,7 @@ pub fn describe_acls(
     }
     let mut resources: Vec<DescribeAclsResource> = Vec::new();
     // ACLs are sorted by resource, so grouping only needs to compare with the previous resource.
-    for (acl, _) in image.acls.iter().filter(|(acl, _)| filter.matches(acl)) {
+    for (acl, _) in image.acls.candidates(&filter).filter(|(acl, _)| filter.matches(acl)) {
         let resource = DescribeAclsResource::default()
             .with_resource_type(acl.resource_type.code())
             .with_resource_name(text(acl.resource_name.as_str()))

@@ -73,6 +73,20 @@ fn producers_need_write_access_to_at_least_one_topic() {
 }
 
 #[test]
+fn the_acls_of_its_groups_count_for_a_producers_write_access() {
+    let may = |groups: &UserGroups, acls: &[_]| {
+        let client = client("a").in_groups(groups);
+        Authorizer::default().authorize_any(&image(acls).acls, &client, AclOperation::Write, Topic)
+    };
+    let staff = UserGroups::from(BTreeSet::from(["staff".to_owned()]));
+    let left_out = UserGroups { are_left_out: true, ..UserGroups::default() };
+    let allowed = [(Literal, "t", "Group:staff", "*", Allow)];
+    assert!(may(&staff, &allowed) && !may(&left_out, &allowed));
+    let denied = [(Literal, "t", "User:*", "*", Allow), (Literal, "t", "Group:guests", "*", Deny)];
+    assert!(may(&staff, &denied) && !may(&left_out, &denied));
+}
+
+#[test]
 fn a_super_user_needs_a_principal_type() {
     let error = Authorizer::new(Some("User:a; b"), None).unwrap_err();
     assert_eq!(error, "expected a string in format principalType:principalName but got b");
