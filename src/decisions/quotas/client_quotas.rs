@@ -1,13 +1,13 @@
 //! The quotas of one type, such as `producer_byte_rate`, and the clients' measured rates (`ClientQuotaManager`).
 
-use std::collections::BTreeMap;
-
 use model::Timestamp;
+use rpds::RedBlackTreeMapSync;
 
 use crate::sensors::Sensors;
 use crate::{Client, EntityPart, MetricTags, Rate, Window, find_quota};
 
-/// The quotas of one type, keyed by quota entity: first by user, then by client id.
+/// The quotas of one type, keyed by quota entity: first by user, then by client id. Clones are cheap and
+/// share their entries.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Limits(ByName<ByName<f64>>);
 
@@ -16,16 +16,16 @@ pub struct Limits(ByName<ByName<f64>>);
 struct ByName<T> {
     absent: Option<Box<T>>,
     default: Option<Box<T>>,
-    named: BTreeMap<String, T>,
+    named: RedBlackTreeMapSync<String, T>,
 }
 
 impl<T> Default for ByName<T> {
     fn default() -> Self {
-        Self { absent: None, default: None, named: BTreeMap::new() }
+        Self { absent: None, default: None, named: RedBlackTreeMapSync::new_sync() }
     }
 }
 
-impl<T: Default> ByName<T> {
+impl<T> ByName<T> {
     fn get(&self, part: EntityPart<'_>) -> Option<&T> {
         match part {
             EntityPart::Absent => self.absent.as_deref(),
@@ -34,24 +34,37 @@ impl<T: Default> ByName<T> {
         }
     }
 
-    fn entry(&mut self, part: EntityPart<'_>) -> &mut T {
-        match part {
-            EntityPart::Absent => self.absent.get_or_insert_default(),
-            EntityPart::Default => self.default.get_or_insert_default(),
-            EntityPart::Name(name) => self.named.entry(name.to_owned()).or_default(),
+    /// Sets a value, or removes it if `value` is `None`.
+    fn set(&mut self, part: EntityPart<'_>, value: Option<T>) {
+        match (part, value) {
+            (EntityPart::Absent, value) => self.absent = value.map(Box::new),
+            (EntityPart::Default, value) => self.default = value.map(Box::new),
+            (EntityPart::Name(name), Some(value)) => self.named.insert_mut(name.to_owned(), value),
+            (EntityPart::Name(name), None) => drop(self.named.remove_mut(name)),
         }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.absent.is_none() && self.default.is_none() && self.named.is_empty()
     }
 }
 
 impl Limits {
     /// Sets the quota of the entity with this user and this client id.
     pub fn set(&mut self, user: EntityPart<'_>, client_id: EntityPart<'_>, quota: f64) {
-        *self.0.entry(user).entry(client_id) = quota;
+        self.update(user, client_id, Some(quota));
+    }
+
+    /// Like [`Limits::set`], but removes the entity's quota if `quota` is `None`.
+    pub fn update(&mut self, user: EntityPart<'_>, client_id: EntityPart<'_>, quota: Option<f64>) {
+        let mut of_user = self.0.get(user).cloned().unwrap_or_default();
+        of_user.set(client_id, quota);
+        self.0.set(user, (!of_user.is_empty()).then_some(of_user));
     }
 
     /// Returns true if there is no quota.
     pub fn is_empty(&self) -> bool {
-        *self == Self::default()
+        self.0.is_empty()
     }
 
     /// Returns the quota of a client, if it has one.

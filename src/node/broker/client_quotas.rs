@@ -11,6 +11,7 @@
 mod request_time;
 mod usage;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -19,7 +20,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use config::NodeConfig;
 use host::sync::Sharded;
-use metadata::Image;
+use metadata::{Image, Map, QuotaEntity};
 use parking_lot::Mutex;
 use quotas::{Client, ClientRates, EntityPart, Limits, Window};
 use wire::{ApiKey, Context, ThrottleTime};
@@ -44,18 +45,18 @@ impl Quotas {
         Self { is_enabled: AtomicBool::new(false), limits: ArcSwap::default(), window, rates }
     }
 
-    /// Loads the quotas of one type from the metadata; `key` names the type, such as `producer_byte_rate`.
-    fn update(&self, image: &Image, key: &str) {
-        let mut limits = Limits::default();
-        for (entity, quotas) in &image.client_quotas {
+    /// Loads the quotas of the `changed` entities from the metadata; `key` names the type, such as
+    /// `producer_byte_rate`.
+    fn update(&self, image: &Image, changed: &BTreeSet<QuotaEntity>, key: &str) {
+        let mut limits = Limits::clone(&self.limits.load());
+        for entity in changed {
             let part = |kind: &str| match entity.get(kind) {
                 None => EntityPart::Absent,
                 Some(None) => EntityPart::Default,
                 Some(Some(name)) => EntityPart::Name(name),
             };
-            if let Some(quota) = quotas.get(key) {
-                limits.set(part("user"), part("client-id"), *quota);
-            }
+            let quota = image.client_quotas.get(entity).and_then(|quotas| quotas.get(key));
+            limits.update(part("user"), part("client-id"), quota.copied());
         }
         self.is_enabled.store(!limits.is_empty(), Relaxed);
         self.limits.store(Arc::new(limits));
@@ -92,6 +93,8 @@ pub struct QuotaManagers {
     fetch: Quotas,
     /// `request_percentage`.
     request: Quotas,
+    /// The metadata's quotas as of the last update. The lock is held during an update.
+    applied: Mutex<Map<QuotaEntity, Map<String, f64>>>,
     /// Number of changes to the quotas.
     version: AtomicU64,
     /// Maximum throttle time for `request_percentage`.
@@ -104,16 +107,20 @@ impl QuotaManagers {
         let window = Window::new(config.quotas.window_num, config.quotas.window_size_seconds);
         let max_request_throttle = to_duration(window.sample_ms());
         let (produce, fetch, request) = (Quotas::new(window), Quotas::new(window), Quotas::new(window));
-        let managers = Self { produce, fetch, request, version: AtomicU64::new(0), max_request_throttle };
+        let (applied, version) = (Mutex::default(), AtomicU64::new(0));
+        let managers = Self { produce, fetch, request, applied, version, max_request_throttle };
         managers.update(image);
         Arc::new(managers)
     }
 
     /// Applies the quotas in `image`. The rates measured so far are kept.
     pub fn update(&self, image: &Image) {
-        self.produce.update(image, "producer_byte_rate");
-        self.fetch.update(image, "consumer_byte_rate");
-        self.request.update(image, "request_percentage");
+        let mut applied = self.applied.lock();
+        let changed = image.client_quotas.changed_since(&applied);
+        self.produce.update(image, &changed, "producer_byte_rate");
+        self.fetch.update(image, &changed, "consumer_byte_rate");
+        self.request.update(image, &changed, "request_percentage");
+        *applied = image.client_quotas.clone();
         self.version.fetch_add(1, Release);
     }
 
@@ -210,4 +217,40 @@ fn client(context: &Context) -> Client<'_> {
 
 fn to_duration(ms: i64) -> Duration {
     Duration::from_millis(u64::try_from(ms).unwrap_or(0))
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata::records::{ClientQuotaRecord, EntityData};
+
+    use super::*;
+
+    #[test]
+    fn quotas_are_changed_and_removed_one_by_one() {
+        let config = NodeConfig::from_settings(config::preset::single_node()).unwrap();
+        let mut image = Image::default();
+        let managers = QuotaManagers::new(&config, &image);
+        // Sets or removes a quota of alice, and returns the quotas of her clients `a` and `b`.
+        let mut change = |client_id: Option<&str>, key: &str, value: Option<f64>| {
+            let part = |kind: &str, name: &str| EntityData {
+                entity_type: kind.to_owned(),
+                entity_name: Some(name.to_owned()),
+                ..Default::default()
+            };
+            let mut entity = vec![part("user", "alice")];
+            entity.extend(client_id.map(|id| part("client-id", id)));
+            let (key, remove, value) = (key.to_owned(), value.is_none(), value.unwrap_or_default());
+            image.replay(&ClientQuotaRecord { entity, key, value, remove, ..Default::default() }.into());
+            managers.update(&image);
+            let limits = managers.produce.limits.load();
+            let quota_of = |client_id| limits.of(Client { user: "alice", client_id });
+            ["a", "b"].map(|client_id| quota_of(client_id).map(|quota| quota.max_in(Window::new(2, 1))))
+        };
+        assert_eq!(change(None, "producer_byte_rate", Some(1.0)), [Some(1.0), Some(1.0)]);
+        assert_eq!(change(Some("a"), "producer_byte_rate", Some(2.0)), [Some(2.0), Some(1.0)]);
+        assert_eq!(change(None, "consumer_byte_rate", Some(3.0)), [Some(2.0), Some(1.0)]);
+        assert_eq!(change(None, "producer_byte_rate", None), [Some(2.0), None]);
+        assert_eq!(change(Some("a"), "producer_byte_rate", None), [None, None]);
+        assert!(!managers.produce.is_enabled() && managers.fetch.is_enabled());
+    }
 }

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use anyhow::Context;
 use config::{Listener, NodeConfig, Value};
 use host::net::resolve;
-use metadata::Image;
 use metadata::records::{BrokerEndpoint, ControllerEndpoint};
+use metadata::{Image, QuotaEntity};
 use net::{BoundListeners, Limits, ListenerSpec, SharedLimits};
 use quotas::{EntityPart, Window};
 use sorting::Collect as _;
@@ -114,8 +114,11 @@ fn to_rate(limit: i32) -> u32 {
 /// Returns the `connection_creation_rate` quotas by client address (KIP-612).
 async fn ip_quotas(image: &Image) -> quotas::Limits {
     let mut limits = quotas::Limits::default();
-    for (entity, quotas) in &image.client_quotas {
-        let (Some(name), Some(quota)) = (entity.get("ip"), quotas.get("connection_creation_rate")) else { continue };
+    // The entities of addresses have no other parts, so they are sorted next to each other, the default first.
+    let default = QuotaEntity::from([("ip".to_owned(), None)]);
+    for (entity, quotas) in image.client_quotas.range(default..) {
+        let Some(name) = entity.get("ip") else { break };
+        let Some(quota) = quotas.get("connection_creation_rate") else { continue };
         let Some(host) = name else {
             limits.set(EntityPart::Absent, EntityPart::Default, *quota);
             continue;
