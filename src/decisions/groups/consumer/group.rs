@@ -175,7 +175,7 @@ impl ModernGroup for ConsumerGroup {
             Record::ConsumerGroupCurrentMemberAssignment(key, None) if self.member(&key.member_id).is_some() => {
                 self.update_member(&key.member_id, |member| {
                     (member.epoch, member.previous_epoch) = (LEAVE, LEAVE);
-                    (member.assigned, member.revoking) = (AssignedPartitions::new(), AssignedPartitions::new());
+                    (member.assigned, member.revoking) = (Arc::default(), AssignedPartitions::new());
                 });
             }
             Record::ConsumerGroupRegularExpression(key, value) => self.replay_regex(&key.regular_expression, value),

@@ -51,7 +51,7 @@ pub(super) fn assert_step(group: &ConsumerGroup, before: &Member, after: &Member
     debug_assert!(
         each(&after.assigned).chain(each(&after.revoking)).all(|(topic, partition)| {
             let was_its_own =
-                [&before.assigned, &before.revoking].iter().any(|it| epoch_of(it, topic, partition).is_some());
+                [&*before.assigned, &before.revoking].iter().any(|it| epoch_of(it, topic, partition).is_some());
             was_its_own || !group.is_owned(topic, partition)
         }),
         "a partition should have one owner: a member should get it only after the previous owner has revoked it"

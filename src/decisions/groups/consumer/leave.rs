@@ -1,5 +1,7 @@
 //! Removes members that leave a consumer group, and fences members that time out.
 
+use std::sync::Arc;
+
 use model::Timestamp;
 use sorting::Collect as _;
 
@@ -125,7 +127,7 @@ fn left_temporarily(member: &Member) -> Member {
     };
     Member {
         epoch: STATIC_LEAVE,
-        assigned: member.assigned.iter().map(with_epoch_zero).collect_map(),
+        assigned: Arc::new(member.assigned.iter().map(with_epoch_zero).collect_map()),
         revoking: AssignedPartitions::new(),
         ..member.clone()
     }

@@ -37,8 +37,9 @@ pub struct Member {
     pub regex: Option<Arc<str>>,
     /// The server-side assignor that it prefers.
     pub assignor: Option<String>,
-    /// The partitions assigned to it.
-    pub assigned: AssignedPartitions,
+    /// The partitions assigned to it. Each heartbeat clones the member and compares it with the clone. The `Arc` makes
+    /// both cheap, however many partitions there are.
+    pub assigned: Arc<AssignedPartitions>,
     /// The partitions that it has to revoke.
     pub revoking: AssignedPartitions,
     /// The session timeout and supported assignors of a classic member; `None` if it uses the consumer protocol.
@@ -61,7 +62,7 @@ impl Member {
             topics: Arc::default(),
             regex: None,
             assignor: None,
-            assigned: AssignedPartitions::new(),
+            assigned: Arc::default(),
             revoking: AssignedPartitions::new(),
             classic: None,
         }
@@ -118,7 +119,7 @@ impl Member {
         self.epoch = value.member_epoch;
         self.previous_epoch = value.previous_member_epoch;
         self.state = MemberState::from_code(value.state);
-        self.assigned = from_record(&value.assigned_partitions, value.member_epoch);
+        self.assigned = Arc::new(from_record(&value.assigned_partitions, value.member_epoch));
         self.revoking = from_record(&value.partitions_pending_revocation, value.member_epoch);
     }
 }

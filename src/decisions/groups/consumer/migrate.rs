@@ -100,7 +100,7 @@ impl Groups {
             client_id: member.client_id.clone(),
             client_host: member.client_host.clone(),
             topics: Arc::new(subscription.topics.collect_set()),
-            assigned: with_epoch(&assigned, group.generation),
+            assigned: Arc::new(with_epoch(&assigned, group.generation)),
             classic: Some(classic),
             ..Member::new(member.id.clone())
         };

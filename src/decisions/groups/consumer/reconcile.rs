@@ -12,6 +12,8 @@
 //! - `Unknown` is a state that a later version of Kafka has written. A member in that state has to rejoin, unless it
 //!   owns no partitions.
 
+use std::sync::Arc;
+
 use model::{PartitionIndex, TopicId};
 
 use super::member::Member;
@@ -81,7 +83,7 @@ fn revoke_unsubscribed(member: &Member, input: &ReconcileInput<'_>) -> Member {
     }
     let mut revoking = member.revoking.clone();
     for topic in unsubscribed {
-        let partitions = next.assigned.remove(&topic).unwrap_or_default();
+        let partitions = Arc::make_mut(&mut next.assigned).remove(&topic).unwrap_or_default();
         revoking.entry(topic).or_default().extend(partitions);
     }
     if !revoking.is_empty() && owns_any(input.owned, &revoking) {
@@ -96,7 +98,7 @@ fn revoke_unsubscribed(member: &Member, input: &ReconcileInput<'_>) -> Member {
 fn next(member: &Member, input: &ReconcileInput<'_>) -> Member {
     let mut kept = AssignedPartitions::new();
     let mut revoking = AssignedPartitions::new();
-    for (topic, partitions) in &member.assigned {
+    for (topic, partitions) in member.assigned.iter() {
         let target = input.target.get(topic).filter(|_| (input.subscribes_to)(*topic));
         for (partition, epoch) in partitions {
             let stays = target.is_some_and(|target| target.contains(partition));
@@ -108,7 +110,7 @@ fn next(member: &Member, input: &ReconcileInput<'_>) -> Member {
     if !revoking.is_empty() && owns_any(input.owned, &revoking) {
         next.state = MemberState::UnrevokedPartitions;
         next.advance_to(member.epoch);
-        next.assigned = kept;
+        next.assigned = Arc::new(kept);
         next.revoking = revoking;
         return next;
     }
@@ -130,7 +132,7 @@ fn next(member: &Member, input: &ReconcileInput<'_>) -> Member {
     }
     next.state = if unreleased { MemberState::UnreleasedPartitions } else { MemberState::Stable };
     next.advance_to(input.epoch);
-    next.assigned = kept;
+    next.assigned = Arc::new(kept);
     next.revoking = AssignedPartitions::new();
     next
 }
