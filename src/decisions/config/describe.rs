@@ -1,4 +1,7 @@
-//! DescribeConfigs: every config of a resource with its source and synonyms, in Kafka's order (`ConfigHelper`).
+//! DescribeConfigs: the configs of a resource with their sources and synonyms, in Kafka's order (`ConfigHelper`).
+
+use std::cell::OnceCell;
+use std::sync::LazyLock;
 
 use model::java_order as order;
 use sorting::Order as _;
@@ -6,6 +9,7 @@ use sorting::Order as _;
 use crate::automatic::{self, MIN_ISR, MIN_ISR_MARK, TOPIC_MIN_ISR};
 use crate::layers::{Resolved, Settings};
 use crate::synonyms::{broker_synonyms, group_synonym, topic_synonyms};
+use crate::table::kafka_broker_key;
 use crate::topic::resolve_topic;
 use crate::topic_rule::RULE_PREFIX;
 use crate::{ConfigError, ConfigType, Key, NodeConfig, Scope, dynamic_only, key, keys, valid_overrides};
@@ -98,47 +102,90 @@ pub enum Resource<'a> {
     ClientMetrics(&'a Settings),
 }
 
-/// Returns all configs of a resource, as they apply on this node. The caller removes configs, synonyms and
-/// documentation that were not requested.
-///
-/// Invalid overrides are shown as written, so that the operator can correct them. Such overrides may come from a
-/// version of Apache Kafka with different validation rules.
+/// Returns all configs of a resource, as they apply on this node.
 ///
 /// # Errors
-/// [`ConfigError`] if a value that the resource inherits from the broker is invalid for the resource.
+/// As [`Describer::describe`].
 pub fn describe(node: &NodeConfig, resource: Resource<'_>) -> Result<Vec<DescribedConfig>, ConfigError> {
-    match resource {
-        Resource::Broker => Ok(describe_broker(node)),
-        Resource::BrokerDefault => Ok(describe_broker_default(node)),
-        Resource::Topic(own) => {
-            let resolved = resolve_topic(node, &valid_overrides(Scope::Topic, own))?;
-            let mut all = listed(Scope::Topic, own, &resolved, |key, value| {
-                let first = topic_synonyms(key.name).first().map(|(name, _)| *name);
-                let inherited = first.map_or_else(Vec::new, |name| synonyms(node, name, key.is_sensitive()));
-                with_own_synonym(own, key, value, ConfigSource::Topic, inherited)
-            });
-            // Show an automatic minimum in the same way for a topic as for the cluster.
-            if own.get(MIN_ISR).is_some_and(|value| value == TOPIC_MIN_ISR) {
-                all.push(automatic_mark(MIN_ISR_MARK, "1", ConfigSource::Topic));
+    Describer::new(node).describe(resource, &|_| true)
+}
+
+/// Says whether the config with this name is to be described.
+type Filter<'a> = &'a dyn Fn(&str) -> bool;
+
+/// Describes the resources of one request, as they apply on this node.
+#[derive(Debug)]
+pub struct Describer<'a> {
+    node: &'a NodeConfig,
+    /// The values of a topic without overrides, which are resolved only once for all topics.
+    topic_defaults: OnceCell<Result<Resolved, ConfigError>>,
+}
+
+impl<'a> Describer<'a> {
+    /// Creates a describer. `node` is the node's effective configuration.
+    pub fn new(node: &'a NodeConfig) -> Self {
+        Self { node, topic_defaults: OnceCell::new() }
+    }
+
+    /// Returns those configs of a resource whose names `is_requested` accepts. The caller removes synonyms and
+    /// documentation that were not requested.
+    ///
+    /// Invalid overrides are shown as written, so that the operator can correct them. Such overrides may come from a
+    /// version of Apache Kafka with different validation rules.
+    ///
+    /// # Errors
+    /// [`ConfigError`] if a value that the resource inherits from the broker is invalid for the resource, even if that
+    /// config is not requested.
+    pub fn describe(
+        &self,
+        resource: Resource<'_>,
+        is_requested: Filter<'_>,
+    ) -> Result<Vec<DescribedConfig>, ConfigError> {
+        let node = self.node;
+        match resource {
+            Resource::Broker => Ok(describe_broker(node, is_requested)),
+            Resource::BrokerDefault => {
+                let mut configs = describe_broker_default(node);
+                configs.retain(|config| is_requested(&config.name));
+                Ok(configs)
             }
-            Ok(all)
+            Resource::Topic(own) => self.describe_topic(own, is_requested),
+            Resource::Group(own) => {
+                let resolved = resolve_group(node, &valid_overrides(Scope::Group, own))?;
+                Ok(listed(Scope::Group, own, &resolved, is_requested, |key, value| {
+                    let inherited = match group_synonym(key.name) {
+                        Some(name) => synonyms(node, name, key.is_sensitive()),
+                        None => default_synonym(key).into_iter().collect(),
+                    };
+                    with_own_synonym(own, key, value, ConfigSource::Group, inherited)
+                }))
+            }
+            Resource::ClientMetrics(own) => {
+                let resolved = Resolved::new(Scope::ClientMetrics, valid_overrides(Scope::ClientMetrics, own))?;
+                Ok(listed(Scope::ClientMetrics, own, &resolved, is_requested, |key, value| {
+                    with_own_synonym(own, key, value, ConfigSource::ClientMetrics, Vec::new())
+                }))
+            }
         }
-        Resource::Group(own) => {
-            let resolved = resolve_group(node, &valid_overrides(Scope::Group, own))?;
-            Ok(listed(Scope::Group, own, &resolved, |key, value| {
-                let inherited = match group_synonym(key.name) {
-                    Some(name) => synonyms(node, name, key.is_sensitive()),
-                    None => default_synonym(key).into_iter().collect(),
-                };
-                with_own_synonym(own, key, value, ConfigSource::Group, inherited)
-            }))
+    }
+
+    fn describe_topic(&self, own: &Settings, is_requested: Filter<'_>) -> Result<Vec<DescribedConfig>, ConfigError> {
+        let node = self.node;
+        let resolved = match self.topic_defaults.get_or_init(|| resolve_topic(node, &Settings::new())) {
+            Ok(defaults) => defaults,
+            // A value of the broker is invalid for topics. That does no harm to a topic that overrides it.
+            Err(_) => &resolve_topic(node, &valid_overrides(Scope::Topic, own))?,
+        };
+        let mut configs = listed(Scope::Topic, own, resolved, is_requested, |key, value| {
+            let first = topic_synonyms(key.name).first().map(|(name, _)| *name);
+            let inherited = first.map_or_else(Vec::new, |name| synonyms(node, name, key.is_sensitive()));
+            with_own_synonym(own, key, value, ConfigSource::Topic, inherited)
+        });
+        // Show an automatic minimum in the same way for a topic as for the cluster.
+        if is_requested(MIN_ISR_MARK) && own.get(MIN_ISR).is_some_and(|value| value == TOPIC_MIN_ISR) {
+            configs.push(automatic_mark(MIN_ISR_MARK, "1", ConfigSource::Topic));
         }
-        Resource::ClientMetrics(own) => {
-            let resolved = Resolved::new(Scope::ClientMetrics, valid_overrides(Scope::ClientMetrics, own))?;
-            Ok(listed(Scope::ClientMetrics, own, &resolved, |key, value| {
-                with_own_synonym(own, key, value, ConfigSource::ClientMetrics, Vec::new())
-            }))
-        }
+        Ok(configs)
     }
 }
 
@@ -201,28 +248,52 @@ fn automatic_mark(name: &str, value: &str, source: ConfigSource) -> DescribedCon
     }
 }
 
-/// Describes the keys of a [`Scope`] (a resource type). They are in the same order as in Kafka, which iterates over a
-/// hash map. Internal keys are listed only if they are set, and come first.
+/// Returns the keys of a [`Scope`] (a resource type) that are not internal. They are in the same order as in Kafka,
+/// which iterates over a hash map.
+fn public_keys(scope: Scope) -> &'static [&'static Key] {
+    fn sorted(scope: Scope) -> Vec<&'static Key> {
+        let mut public: Vec<_> = keys(scope).filter(|key| !key.internal).collect();
+        let total = public.len();
+        order::java_map_filled(&mut public, total, |key| key.name);
+        public
+    }
+    static BROKER: LazyLock<Vec<&Key>> = LazyLock::new(|| sorted(Scope::Broker));
+    static TOPIC: LazyLock<Vec<&Key>> = LazyLock::new(|| sorted(Scope::Topic));
+    static GROUP: LazyLock<Vec<&Key>> = LazyLock::new(|| sorted(Scope::Group));
+    static CLIENT_METRICS: LazyLock<Vec<&Key>> = LazyLock::new(|| sorted(Scope::ClientMetrics));
+    match scope {
+        Scope::Broker => &BROKER,
+        Scope::Topic => &TOPIC,
+        Scope::Group => &GROUP,
+        Scope::ClientMetrics => &CLIENT_METRICS,
+    }
+}
+
+/// Describes the requested keys of a [`Scope`], in Kafka's order. Internal keys are listed only if they are set, and
+/// come first. `resolved` supplies the values of the keys that are not in `own`.
 fn listed(
     scope: Scope,
     own: &Settings,
     resolved: &Resolved,
+    is_requested: Filter<'_>,
     synonyms: impl Fn(&'static Key, Option<&String>) -> Vec<Synonym>,
 ) -> Vec<DescribedConfig> {
-    let all: Vec<&'static Key> = keys(scope).collect();
-    let (mut internal, mut public): (Vec<_>, Vec<_>) = all.into_iter().partition(|key| key.internal);
-    internal.retain(|key| own.contains_key(key.name));
+    let mut internal: Vec<_> = keys(scope).filter(|key| key.internal && own.contains_key(key.name)).collect();
     order::java_map_copied(&mut internal, own.len(), |key| key.name);
-    let total = public.len();
-    order::java_map_filled(&mut public, total, |key| key.name);
-    let describe = |key: &'static Key| {
-        let invalid = own.get(key.name).filter(|text| key.parse(text).is_err());
-        let value = invalid.cloned().or_else(|| resolved.value(key.name).map(|v| v.to_string()));
+    let mut configs = Vec::new();
+    for &key in internal.iter().chain(public_keys(scope)) {
+        if !is_requested(key.name) {
+            continue;
+        }
+        let value = match own.get(key.name) {
+            Some(text) => Some(key.parse(text).map_or_else(|_| text.clone(), |value| value.to_string())),
+            None => resolved.value(key.name).map(|value| value.to_string()),
+        };
         let synonyms = synonyms(key, value.as_ref());
         let source = synonyms.first().map_or(ConfigSource::Default, |s| s.source);
-        entry(key, value, source, synonyms)
-    };
-    internal.into_iter().chain(public).map(describe).collect()
+        configs.push(entry(key, value, source, synonyms));
+    }
+    configs
 }
 
 fn with_own_synonym(
@@ -266,8 +337,7 @@ fn synonyms(node: &NodeConfig, name: &str, sensitive: bool) -> Vec<Synonym> {
         }
     }
     for name in &names {
-        let declared = keys(Scope::Broker).find(|key| key.name == name);
-        if let Some(mut default) = declared.and_then(default_synonym) {
+        if let Some(mut default) = kafka_broker_key(name).and_then(default_synonym) {
             if let (crate::layers::FETCHERS, Some(count)) = (name.as_str(), layers.default_fetchers) {
                 default.value = Some(count.to_string());
             }
@@ -307,31 +377,32 @@ fn broker_entry(node: &NodeConfig, name: &str, value: Option<String>, all: bool)
         read_only: key(Scope::Broker, name).is_none_or(Key::is_read_only),
         synonyms,
         kind,
-        doc: keys(Scope::Broker).find(|key| key.name == name).map(|key| key.doc),
+        doc: kafka_broker_key(name).map(|key| key.doc),
     }
 }
 
 /// Describes this node. Settings that are not public broker keys (e.g. unknown, internal or listener-prefixed keys)
 /// come first, with their values as written. Every public broker key follows, with its parsed value.
-fn describe_broker(node: &NodeConfig) -> Vec<DescribedConfig> {
+fn describe_broker(node: &NodeConfig, is_requested: Filter<'_>) -> Vec<DescribedConfig> {
     let mut raw = node.settings().clone();
     // As in Kafka, dynamic configs without effect are listed too.
     raw.extend(node.layers.dynamic().map(|(name, value)| (name.clone(), value.clone())));
     raw.retain(|name, _| !name.starts_with(automatic::PREFIX));
-    let is_public = |name: &str| keys(Scope::Broker).any(|key| key.name == name && !key.internal);
-    let mut extra: Vec<(&str, Option<String>)> =
-        raw.iter().filter(|(name, _)| !is_public(name)).map(|(n, v)| (n.as_str(), Some(v.clone()))).collect();
+    let is_public = |name: &str| kafka_broker_key(name).is_some_and(|key| !key.internal);
+    let mut extra: Vec<_> = raw.iter().filter(|(name, _)| is_requested(name) && !is_public(name)).collect();
     // Sort twice to reproduce Kafka's order. Kafka merges the settings in a Scala hash map, then copies them into a
     // Java hash map. Names that share a bucket of the Java map stay in the order of the Scala map.
     order::scala_map(&mut extra, raw.len(), |(name, _)| name);
     order::java_map_copied(&mut extra, raw.len(), |(name, _)| name);
-    let mut known: Vec<(&str, Option<String>)> = keys(Scope::Broker)
-        .filter(|key| !key.internal)
-        .map(|key| (key.name, node.value(key.name).map(|v| v.to_string())))
-        .collect();
-    let total = known.len();
-    order::java_map_filled(&mut known, total, |(name, _)| name);
-    extra.into_iter().chain(known).map(|(name, value)| broker_entry(node, name, value, true)).collect()
+    let mut configs = Vec::new();
+    for (name, value) in extra {
+        configs.push(broker_entry(node, name, Some(value.clone()), true));
+    }
+    for key in public_keys(Scope::Broker).iter().filter(|key| is_requested(key.name)) {
+        let value = node.value(key.name).map(|value| value.to_string());
+        configs.push(broker_entry(node, key.name, value, true));
+    }
+    configs
 }
 
 fn describe_broker_default(node: &NodeConfig) -> Vec<DescribedConfig> {

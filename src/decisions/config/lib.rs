@@ -10,7 +10,7 @@
 //! - [`NodeConfig::with_dynamic`] returns a copy of the configuration with new dynamic configs.
 //!   [`resolve_dynamic`] replaces the variables in those configs beforehand.
 //! - [`TopicConfig::new`] returns the effective configuration of a topic.
-//! - [`describe()`] returns the content of DescribeConfigs responses. The `validate_*` functions accept or reject
+//! - A [`Describer`] returns the content of DescribeConfigs responses. The `validate_*` functions accept or reject
 //!   changes of dynamic configs.
 
 mod address;
@@ -47,7 +47,8 @@ mod value;
 
 pub use address::{HostPort, Listener, Voter};
 pub use describe::{
-    ConfigSource, DescribedConfig, Resource, Synonym, describe, describe_new_topic, is_list, is_secret_broker_config,
+    ConfigSource, DescribedConfig, Describer, Resource, Synonym, describe, describe_new_topic, is_list,
+    is_secret_broker_config,
 };
 pub use dynamic::{
     APPLIED_INCOMPLETE, APPLIED_PREFIX, Login, MIN_FREE, MIN_FREE_CONFIRMED, decides_logins, is_dormant_in_kafka,

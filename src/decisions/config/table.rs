@@ -75,6 +75,13 @@ pub fn keys(scope: Scope) -> impl Iterator<Item = &'static Key> {
     tables.iter().flat_map(|rows| rows.iter())
 }
 
+/// Looks up a name among the broker [`keys`]. Unlike [`key`], it finds neither [`dynamic_only`] nor [`own_keys`].
+pub(crate) fn kafka_broker_key(name: &str) -> Option<&'static Key> {
+    static INDEX: LazyLock<BTreeMap<&'static str, &'static Key>> =
+        LazyLock::new(|| keys(Scope::Broker).map(|key| (key.name, key)).collect_map());
+    INDEX.get(name).copied()
+}
+
 /// Returns the broker keys that can only be set dynamically: replication throttles (KIP-73).
 pub fn dynamic_only() -> impl Iterator<Item = &'static Key> {
     quotas::BROKER_DYNAMIC.iter()

@@ -1,8 +1,9 @@
 //! The response to DescribeConfigs v1 to v4: configurations with their sources and synonyms (KIP-133, KIP-226).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use config::{DescribedConfig, NodeConfig, Resource, Settings};
+use config::{DescribedConfig, Describer, NodeConfig, Resource, Settings};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
@@ -18,6 +19,9 @@ use crate::list_response::{ListResponse, TOO_LARGE};
 use crate::text::{text, text_or_null};
 use crate::{Authorization, FileSlice};
 
+/// A response keeps the configs of at most this many kinds of topics for reuse. Each takes about 15 KB.
+const MAX_REUSABLE: usize = 100;
+
 /// The error for one resource. It has a message only if Apache Kafka sends one for this error.
 pub struct ConfigError(pub ErrorCode, pub Option<String>);
 
@@ -28,48 +32,154 @@ impl ConfigError {
     }
 }
 
-/// Builds the response. `configs_of` returns the configurations of a resource.
+/// Returns a config that a resource has in this response only, after its regular configs.
+pub type ExtraConfig = fn(&Image, &DescribeConfigsResource) -> Option<DescribedConfig>;
+
+/// Builds the response. `node` is the node's effective configuration.
 pub async fn describe(
     context: &Context,
     rights: Authorization,
-    configs_of: impl Fn(&DescribeConfigsResource) -> Result<Vec<DescribedConfig>, ConfigError> + Send + Sync + 'static,
+    (image, node): (Image, Arc<NodeConfig>),
+    extra_config: ExtraConfig,
     request: DescribeConfigsRequest,
 ) -> HandlerResponse<DescribeConfigsResponse, FileSlice> {
     let mut list = ListResponse::new::<DescribeConfigsResponse>(context, request.resources.len());
     HandlerResponse::from_future(async move {
+        let mut results = Results::new(&image, &node, extra_config, &request);
         for resource in &request.resources {
             let result = DescribeConfigsResult::default()
                 .with_resource_type(resource.resource_type)
                 .with_resource_name(resource.resource_name.clone());
-            let configs = match list.is_full() {
+            let described = match list.is_full() {
                 true => Err(ConfigError(ErrorCode::PolicyViolation, Some(TOO_LARGE.to_owned()))),
-                false => check_rights(&rights, resource).and_then(|()| configs_of(resource)),
+                false => check_rights(&rights, resource).and_then(|()| results.describe(resource)),
             };
-            let result = match configs {
+            match described {
                 Err(ConfigError(code, message)) => {
                     // As in Apache Kafka, a missing message is sent as an empty string, not as null.
                     let message = text(message.unwrap_or_default());
-                    result.with_error_code(code.code()).with_error_message(Some(message))
+                    list.push(&result.with_error_code(code.code()).with_error_message(Some(message))).await;
                 }
-                Ok(configs) => {
-                    let keys = resource.configuration_keys.iter().flatten();
-                    let keys: BTreeSet<&str> = keys.map(|key| key.as_str()).collect_set();
-                    // `ottla apply` and the controller store their own state in configs with these prefixes. List those
-                    // only if they are requested by name. They mean nothing to a reader, and other tools that saw them
-                    // would delete them as unwanted configs.
-                    let prefixes = [config::APPLIED_PREFIX, config::automatic::PREFIX];
-                    let is_listed = |name: &str| keys.is_empty() && !prefixes.iter().any(|it| name.starts_with(it));
-                    let is_requested =
-                        |config: &DescribedConfig| is_listed(&config.name) || keys.contains(&*config.name);
-                    let configs = configs.into_iter().filter(is_requested);
-                    result.with_configs(configs.map(|config| to_response(config, &request)).collect())
+                Ok(Described { configs, reusable_for }) => {
+                    let result = result.with_configs(configs);
+                    list.push(&result).await;
+                    results.keep(Described { configs: result.configs, reusable_for });
                 }
-            };
-            list.push(&result).await;
+            }
         }
         list.finish()
     })
     .await
+}
+
+/// Describes the resources of one request.
+struct Results<'a> {
+    image: &'a Image,
+    node_id: NodeId,
+    describer: Describer<'a>,
+    extra_config: ExtraConfig,
+    request: &'a DescribeConfigsRequest,
+    /// All configs of topics that have been described, by their overrides. Tools ask for all configs of thousands of
+    /// topics, and most of those topics have the same overrides as some other.
+    reusable: BTreeMap<Settings, Vec<DescribeConfigsResourceResult>>,
+}
+
+/// The configs of one resource.
+struct Described {
+    configs: Vec<DescribeConfigsResourceResult>,
+    /// If set, `configs` is the complete list for any topic with these overrides.
+    reusable_for: Option<Settings>,
+}
+
+impl<'a> Results<'a> {
+    fn new(
+        image: &'a Image,
+        node: &'a NodeConfig,
+        extra_config: ExtraConfig,
+        request: &'a DescribeConfigsRequest,
+    ) -> Self {
+        let describer = Describer::new(node);
+        Self { image, node_id: node.node_id, describer, extra_config, request, reusable: BTreeMap::new() }
+    }
+
+    /// Returns the requested configs of a resource. Pass them to [`Self::keep`] once they are encoded.
+    fn describe(&mut self, resource: &DescribeConfigsResource) -> Result<Described, ConfigError> {
+        let name = &*resource.resource_name;
+        let kind = ResourceType(resource.resource_type);
+        if kind == ResourceType::TOPIC {
+            check_topic(self.image, name)?;
+        }
+        let overrides = settings(self.image, &ConfigResource::new(kind, name));
+        let keys = resource.configuration_keys.iter().flatten();
+        let keys: BTreeSet<&str> = keys.map(|key| key.as_str()).collect_set();
+        let extra = (self.extra_config)(self.image, resource);
+        let is_reusable = kind == ResourceType::TOPIC && keys.is_empty() && extra.is_none();
+        if is_reusable && let Some(configs) = self.reusable.remove(&overrides) {
+            return Ok(Described { configs, reusable_for: Some(overrides) });
+        }
+
+        // `ottla apply` and the controller store their own state in configs with these prefixes. List those only if
+        // they are requested by name. They mean nothing to a reader, and other tools that saw them would delete them as
+        // unwanted configs.
+        let prefixes = [config::APPLIED_PREFIX, config::automatic::PREFIX];
+        let is_requested = |key: &str| match keys.is_empty() {
+            true => !prefixes.iter().any(|prefix| key.starts_with(prefix)),
+            false => keys.contains(key),
+        };
+        let mut configs = self.configs_of(kind, name, &overrides, &is_requested)?;
+        configs.extend(extra.filter(|config| is_requested(&config.name)));
+        let configs = configs.into_iter().map(|config| to_response(config, self.request)).collect();
+        Ok(Described { configs, reusable_for: is_reusable.then_some(overrides) })
+    }
+
+    /// Keeps a topic's configs for the next topic with the same overrides.
+    fn keep(&mut self, described: Described) {
+        if let Some(overrides) = described.reusable_for
+            && self.reusable.len() < MAX_REUSABLE
+        {
+            self.reusable.insert(overrides, described.configs);
+        }
+    }
+
+    fn configs_of(
+        &self,
+        kind: ResourceType,
+        name: &str,
+        overrides: &Settings,
+        is_requested: &dyn Fn(&str) -> bool,
+    ) -> Result<Vec<DescribedConfig>, ConfigError> {
+        let resource = match kind {
+            ResourceType::TOPIC => Resource::Topic(overrides),
+            ResourceType::BROKER if name.is_empty() => Resource::BrokerDefault,
+            ResourceType::BROKER => {
+                let id = self.node_id;
+                if broker_id(name)? != id.0 {
+                    return Err(ConfigError::invalid(format!(
+                        "Unexpected broker id, expected {id} or empty string, but received {name}"
+                    )));
+                }
+                Resource::Broker
+            }
+            ResourceType::BROKER_LOGGER => {
+                let mut loggers = crate::loggers::describe(self.node_id, name)?;
+                loggers.retain(|logger| is_requested(&logger.name));
+                return Ok(loggers);
+            }
+            ResourceType::CLIENT_METRICS if name.is_empty() => {
+                return Err(ConfigError::invalid("Client metrics subscription name must not be empty"));
+            }
+            ResourceType::CLIENT_METRICS => Resource::ClientMetrics(overrides),
+            ResourceType::GROUP if name.is_empty() => {
+                return Err(ConfigError::invalid("Group name must not be empty"));
+            }
+            ResourceType::GROUP => Resource::Group(overrides),
+            ResourceType(other) => {
+                return Err(ConfigError::invalid(format!("Unexpected resource type {other} for resource {name}")));
+            }
+        };
+        let configs = self.describer.describe(resource, is_requested);
+        configs.map_err(|error| ConfigError(ErrorCode::InvalidConfig, Some(error.to_string())))
+    }
 }
 
 fn check_rights(rights: &Authorization, resource: &DescribeConfigsResource) -> Result<(), ConfigError> {
@@ -78,48 +188,12 @@ fn check_rights(rights: &Authorization, resource: &DescribeConfigsResource) -> R
     checked.map_err(|error| ConfigError(error.code, error.message))
 }
 
-/// Returns the configurations of a resource. `node` is the node's effective configuration.
-pub fn configs_of(
-    image: &Image,
-    node: &NodeConfig,
-    resource: &DescribeConfigsResource,
-) -> Result<Vec<DescribedConfig>, ConfigError> {
-    let name = &*resource.resource_name;
-    let kind = ResourceType(resource.resource_type);
-    let overrides = settings(image, &ConfigResource::new(kind, name));
-    let result = match kind {
-        ResourceType::TOPIC => {
-            TopicName::check(name)
-                .map_err(|error| ConfigError(ErrorCode::InvalidTopicException, Some(error.to_string())))?;
-            if image.topic(name).is_none() {
-                return Err(ConfigError(ErrorCode::UnknownTopicOrPartition, None));
-            }
-            config::describe(node, Resource::Topic(&overrides))
-        }
-        ResourceType::BROKER if name.is_empty() => config::describe(node, Resource::BrokerDefault),
-        ResourceType::BROKER => {
-            let id = node.node_id;
-            if broker_id(name)? != id.0 {
-                return Err(ConfigError::invalid(format!(
-                    "Unexpected broker id, expected {id} or empty string, but received {name}"
-                )));
-            }
-            config::describe(node, Resource::Broker)
-        }
-        ResourceType::BROKER_LOGGER => return crate::loggers::describe(node.node_id, name),
-        ResourceType::CLIENT_METRICS if name.is_empty() => {
-            return Err(ConfigError::invalid("Client metrics subscription name must not be empty"));
-        }
-        ResourceType::CLIENT_METRICS => config::describe(node, Resource::ClientMetrics(&overrides)),
-        ResourceType::GROUP if name.is_empty() => {
-            return Err(ConfigError::invalid("Group name must not be empty"));
-        }
-        ResourceType::GROUP => config::describe(node, Resource::Group(&overrides)),
-        ResourceType(other) => {
-            return Err(ConfigError::invalid(format!("Unexpected resource type {other} for resource {name}")));
-        }
-    };
-    result.map_err(|error| ConfigError(ErrorCode::InvalidConfig, Some(error.to_string())))
+fn check_topic(image: &Image, name: &str) -> Result<(), ConfigError> {
+    TopicName::check(name).map_err(|error| ConfigError(ErrorCode::InvalidTopicException, Some(error.to_string())))?;
+    if image.topic(name).is_none() {
+        return Err(ConfigError(ErrorCode::UnknownTopicOrPartition, None));
+    }
+    Ok(())
 }
 
 /// Parses the name of a broker resource.
@@ -153,4 +227,57 @@ fn to_response(config: DescribedConfig, request: &DescribeConfigsRequest) -> Des
             .with_source(synonym.source.code())
     });
     response.with_synonyms(synonyms.collect()).with_name(text(config.name)).with_value(text_or_null(config.value))
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata::records::{ConfigRecord, TopicRecord};
+    use model::Uuid;
+
+    use super::*;
+
+    #[test]
+    fn a_resource_gets_the_same_configs_whatever_was_described_before_it() {
+        let mut image = Image::default();
+        let topics = [("a", None), ("b", Some("1")), ("c", Some("1")), ("d", Some("2")), ("copy", None)];
+        for (id, (name, retention)) in (1..).zip(topics) {
+            let topic_id = Uuid::from_bytes([id; 16]);
+            image.replay(&TopicRecord { name: name.into(), topic_id, ..Default::default() }.into());
+            let config = ConfigRecord {
+                resource_type: ResourceType::TOPIC.0,
+                resource_name: name.into(),
+                name: "retention.ms".into(),
+                value: retention.map(str::to_owned),
+                ..Default::default()
+            };
+            image.replay(&config.into());
+        }
+        let node = NodeConfig::from_settings(config::preset::single_node()).unwrap();
+        let extra_config: ExtraConfig = |_, resource| {
+            let node = NodeConfig::from_settings(config::preset::single_node()).unwrap();
+            config::describe_new_topic(&node, &Settings::new()).pop().filter(|_| &*resource.resource_name == "copy")
+        };
+        let resource = |kind: ResourceType, name: &str, key: Option<&str>| {
+            DescribeConfigsResource::default()
+                .with_resource_type(kind.0)
+                .with_resource_name(text(name))
+                .with_configuration_keys(key.map(|key| vec![text(key)]))
+        };
+        let mut resources = Vec::from_iter(topics.map(|(name, _)| resource(ResourceType::TOPIC, name, None)));
+        resources.push(resource(ResourceType::TOPIC, "c", Some("retention.ms")));
+        resources.push(resource(ResourceType::TOPIC, "missing", None));
+        resources.push(resource(ResourceType::GROUP, "a", None));
+
+        let request = DescribeConfigsRequest::default().with_include_synonyms(true);
+        let mut results = Results::new(&image, &node, extra_config, &request);
+        for resource in resources.iter().chain(&resources) {
+            let alone = Results::new(&image, &node, extra_config, &request).describe(resource).ok();
+            let described = results.describe(resource).ok();
+            assert_eq!(described.as_ref().map(|it| &it.configs), alone.as_ref().map(|it| &it.configs), "{resource:?}");
+            if let Some(described) = described {
+                results.keep(described);
+            }
+        }
+        assert_eq!(results.reusable.len(), 3);
+    }
 }

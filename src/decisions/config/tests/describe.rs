@@ -2,7 +2,7 @@
 //! of the entries and the error messages must match.
 
 use config::{
-    AlterConfigError, DescribedConfig, NodeConfig, Resource, Scope, Settings, describe, describe_new_topic,
+    AlterConfigError, DescribedConfig, Describer, NodeConfig, Resource, Scope, Settings, describe, describe_new_topic,
     parse_properties, validate_broker_configs, validate_client_metrics_configs, validate_group_configs,
     validate_resource_name, validate_topic_configs,
 };
@@ -50,6 +50,12 @@ fn check_of(node: &NodeConfig, resource: Resource<'_>, kafkas: &str) {
         assert_eq!(ours, kafkas);
     }
     assert_eq!(ours.len(), kafkas.lines().count());
+
+    // A request for some keys gets them in the same order, and with the same synonyms.
+    let some: Vec<&str> = kafkas.lines().step_by(2).collect();
+    let is_requested = |name: &str| some.iter().any(|line| line.split('\t').next() == Some(name));
+    let ours = Describer::new(node).describe(resource, &is_requested).expect("describe should succeed");
+    assert_eq!(ours.iter().map(line).collect::<Vec<_>>(), some);
 }
 
 #[test]

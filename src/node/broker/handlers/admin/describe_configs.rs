@@ -1,10 +1,11 @@
 //! DescribeConfigs v1 to v4 (KIP-133, KIP-226).
 
+use config::DescribedConfig;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
-use metadata::ResourceType;
+use metadata::{Image, ResourceType};
 use requests::FileSlice;
-use requests::describe_configs::{configs_of, describe};
+use requests::describe_configs::describe;
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::node::Node;
@@ -15,16 +16,16 @@ impl Handle<DescribeConfigsRequest> for Node {
         context: &Context,
         request: DescribeConfigsRequest,
     ) -> HandlerResponse<DescribeConfigsResponse, FileSlice> {
-        let (published, config) = (self.published(), self.config());
-        let authorization = self.authorization(context);
-        let configs = move |resource: &DescribeConfigsResource| {
-            let mut configs = configs_of(&published.image, &config, resource)?;
-            let is_of_mirror = resource.unknown_tagged_fields.contains_key(&mirroring::TAG);
-            if is_of_mirror && resource.resource_type == ResourceType::TOPIC.0 {
-                configs.extend(mirroring::describe_copy(&published.image, &resource.resource_name));
-            }
-            Ok(configs)
-        };
-        describe(context, authorization, configs, request).await
+        let (image, config) = (self.published().image.clone(), self.config());
+        describe(context, self.authorization(context), (image, config), state_of_copy, request).await
     }
+}
+
+/// Returns the config that tells a mirror about a topic that is itself a copy.
+fn state_of_copy(image: &Image, resource: &DescribeConfigsResource) -> Option<DescribedConfig> {
+    let is_of_mirror = resource.unknown_tagged_fields.contains_key(&mirroring::TAG);
+    if !is_of_mirror || resource.resource_type != ResourceType::TOPIC.0 {
+        return None;
+    }
+    mirroring::describe_copy(image, &resource.resource_name)
 }

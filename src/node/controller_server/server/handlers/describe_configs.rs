@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
+use metadata::Image;
 use requests::FileSlice;
-use requests::describe_configs::{configs_of, describe, dynamic_configs};
+use requests::describe_configs::{describe, dynamic_configs};
 use tracing::warn;
 use wire::{Context, Handle, HandlerResponse};
 
@@ -26,6 +27,6 @@ impl Handle<DescribeConfigsRequest> for ControllerNode {
             }
         };
         let rights = self.authorization(context);
-        describe(context, rights, move |resource| configs_of(&image, &effective, resource), request).await
+        describe(context, rights, (Image::clone(&image), effective), |_, _| None, request).await
     }
 }
