@@ -15,6 +15,10 @@ use crate::wait;
 const TIMEOUT: Duration = Duration::from_secs(600);
 const SCRAPE_INTERVAL: Duration = Duration::from_secs(5);
 const FLUSH_MESSAGES: &str = "log.flush.interval.messages";
+/// The settings for [`Running::delete_topic`]. Without the second, Kafka deletes no files in its first 30 seconds, and
+/// that wait would count as warm-up.
+pub const PROMPT_DELETION: [(&str, &str); 2] =
+    [("log.segment.delete.delay.ms", "0"), ("log.initial.task.delay.ms", "0")];
 
 /// A broker to measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

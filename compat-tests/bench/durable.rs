@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::IncrementalAlterConfigsRequest;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 
-use super::contender::{Contender, Running, Site};
+use super::contender::{Contender, PROMPT_DELETION, Running, Site};
 use super::plan::Plan;
 use super::settling::{self, Meter, Usage};
 use super::sheet::{Aim, GIB, Sheet, Unit};
@@ -32,7 +32,7 @@ const BROKER_RESOURCE: i8 = 4;
 pub fn rounds(dir: &Path, plan: &Plan, contenders: &[Contender], sheet: &mut Sheet) -> Result<()> {
     for contender in contenders {
         eprintln!("  {}", contender.text());
-        let site = Site::new(*contender, dir, &[("log.segment.delete.delay.ms", "0")])?;
+        let site = Site::new(*contender, dir, &PROMPT_DELETION)?;
         let node = site.with_default_syncs()?.start()?;
         measure_setups(&node, plan, sheet).with_context(|| contender.text())?;
     }

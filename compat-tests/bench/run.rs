@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::Result;
 
-use super::contender::{Contender, Running, Site};
+use super::contender::{Contender, PROMPT_DELETION, Running, Site};
 use super::plan::Plan;
 use super::sheet::Sheet;
 use super::three::Three;
@@ -87,7 +87,7 @@ impl Shared<'_> {
 }
 
 fn start_node(contender: Contender, dir: &Path) -> Result<Running> {
-    let node = Site::new(contender, dir, &[("log.segment.delete.delay.ms", "0")])?.start()?;
+    let node = Site::new(contender, dir, &PROMPT_DELETION)?.start()?;
     if contender == Contender::Scrubbing {
         admin::create(&mut Connection::open(&node.address())?, "scrubbed", 1)?;
         throughput::produce(&node.address(), "scrubbed", 1, SCRUBBED_BYTES)?;
