@@ -176,6 +176,17 @@ impl Cluster {
         self.call_controller(request, R::needs_controller).await
     }
 
+    /// Sends requests to the bootstrap broker without waiting for each response, and returns the responses in order.
+    /// Use it for queries that name only one item. If the connection fails, all the requests may be sent again.
+    ///
+    /// # Errors
+    /// As for [`Cluster::call`].
+    pub async fn call_all<R: ClientRequest>(&mut self, requests: &[R]) -> Result<Vec<R::Response>, ClientError> {
+        let requests = Vec::from_iter(requests.iter().map(|request| request as &dyn AnyRequest));
+        let responses = self.call_all_any(&requests).await?;
+        Ok(responses.into_iter().map(AnyResponse::into_typed::<R>).collect())
+    }
+
     /// Works like [`Cluster::call`]. `needs_controller` tells whether a broker has refused the request.
     pub async fn call_controller<R: ClientRequest>(
         &mut self,
@@ -203,20 +214,27 @@ impl Cluster {
         Ok(response)
     }
 
-    /// Sends a request to the bootstrap broker. If the connection fails, reconnects to any broker and retries once. A
+    async fn call_bootstrap(&mut self, request: &dyn AnyRequest) -> Result<AnyResponse, ClientError> {
+        Ok(self.call_all_any(&[request]).await?.remove(0))
+    }
+
+    /// Sends requests to the bootstrap broker. If the connection fails, reconnects to any broker and retries once. A
     /// request that timed out is not retried, because it may be a change that was already applied. The exception is a
     /// client that accepts partial results, which is meant for queries.
-    async fn call_bootstrap(&mut self, request: &dyn AnyRequest) -> Result<AnyResponse, ClientError> {
+    #[compiled_once]
+    async fn call_all_any(&mut self, requests: &[&dyn AnyRequest]) -> Result<Vec<AnyResponse>, ClientError> {
+        let Some(key) = requests.first().map(|request| request.api_key()) else { return Ok(Vec::new()) };
         let mut is_first = true;
         loop {
             let (started, timeout) = (monotonic(), self.patience.for_response());
-            let reason = match call_any(&mut self.bootstrap.1, request, timeout).await {
+            let responses = self.bootstrap.1.call_all(requests, timeout).await;
+            let reason = match responses.map_err(|error| dialer::call_error(key, &error, timeout)) {
                 Err(ClientError::Connection(reason)) => format!("{}: {reason}", self.bootstrap.0),
                 Err(error) if error.is(ErrorCode::UnsupportedVersion) && self.is_bootstrap_a_controller() => {
                     let message = format!("{} is a controller's listener: use a broker's address", self.bootstrap.0);
                     return Err(ClientError::kafka(ErrorCode::UnsupportedVersion, message));
                 }
-                response => return response,
+                responses => return responses,
             };
             let has_timed_out = monotonic() >= started.plus(timeout);
             if has_timed_out {

@@ -1,4 +1,4 @@
-//! A connection with one request in flight.
+//! A connection with one call in flight.
 
 use std::io;
 use std::sync::Arc;
@@ -17,6 +17,9 @@ use crate::{ChannelBuilder, Login, ResponseBuffers};
 /// If a peer has not confirmed its node id, a fetch error may mean that we have reached the wrong node. We then
 /// reconnect if the connection is at least this old.
 const UNCONFIRMED_MS: u64 = 10_000;
+/// A call with several requests stops sending after this many bytes, and reads their responses. The sockets' buffers
+/// must hold that much, because a peer may stop reading requests while its responses are unread.
+const PIPELINE_BYTES: usize = 16 << 10;
 
 /// A connection to another node. The connection must be replaced after an I/O error or an invalid response. If a call
 /// is cancelled or reaches its deadline while waiting for the response, the connection stays usable: the next call
@@ -169,6 +172,41 @@ impl Connection {
         self.call_within(request, Limit::Deadline(deadline)).await
     }
 
+    /// Sends requests without waiting for each response before the next request, and returns the responses in order.
+    /// Each response has `timeout`, counted from the one before it.
+    #[compiled_once]
+    pub(crate) async fn call_all(
+        &mut self,
+        requests: &[&dyn AnyRequest],
+        timeout: Duration,
+    ) -> io::Result<Vec<AnyResponse>> {
+        let mut responses = Vec::with_capacity(requests.len());
+        while responses.len() < requests.len() {
+            let mut deadline = monotonic().plus(timeout);
+            let mut frames = Vec::new();
+            let mut sent = Vec::new();
+            while frames.len() < PIPELINE_BYTES
+                && let Some(request) = requests.get(responses.len() + sent.len())
+            {
+                let (frame, version, id) = self.frame(*request, Limit::Deadline(deadline)).await?;
+                frames.extend_from_slice(&frame);
+                sent.push((*request, version, id));
+            }
+            let mut unread = sent.len();
+            let sending = host::task::timeout_at(deadline, self.send(&frames, unread, None));
+            sending.await.map_err(|_| io::ErrorKind::TimedOut)??;
+            for (request, version, id) in sent {
+                unread -= 1;
+                let receiving = host::task::timeout_at(deadline, self.receive(unread, None));
+                let response = receiving.await.map_err(|_| io::ErrorKind::TimedOut)??;
+                let response = request.read_response(response, version, id);
+                responses.push(response.map_err(|error| self.invalid_response(error))?);
+                deadline = monotonic().plus(timeout);
+            }
+        }
+        Ok(responses)
+    }
+
     /// Sends a request and returns its response, like [`Connection::call`], but fails when no byte arrives for
     /// `idle_timeout`. A large response on a slow link may take arbitrarily long, provided that bytes keep arriving.
     ///
@@ -210,6 +248,13 @@ impl Connection {
 
     #[compiled_once]
     async fn call_within(&mut self, request: &dyn AnyRequest, limit: Limit) -> io::Result<AnyResponse> {
+        let (frame, version, id) = self.frame(request, limit).await?;
+        let response = self.exchange_within(&frame, limit).await?;
+        request.read_response(response, version, id).map_err(|error| self.invalid_response(error))
+    }
+
+    /// Encodes the next request. Returns its frame, its version and its correlation id.
+    async fn frame(&mut self, request: &dyn AnyRequest, limit: Limit) -> io::Result<(Bytes, i16, i32)> {
         let version = self.peer_versions(limit).await?.choose(request);
         let version = version.map_err(|error| io::Error::new(io::ErrorKind::Unsupported, error))?;
         let version = self.pinned.filter(|(key, _)| *key == request.api_key()).map_or(version, |(_, pinned)| pinned);
@@ -217,8 +262,7 @@ impl Connection {
         let frame = request.frame(version, id, &self.client_id).map_err(|error| {
             if version < *request.versions().end() { too_old(version, &error) } else { invalid_request(error) }
         })?;
-        let response = self.exchange_within(&frame, limit).await?;
-        request.read_response(response, version, id).map_err(|error| self.invalid_response(error))
+        Ok((frame, version, id))
     }
 
     /// Returns the API versions that the peer supports. The first call asks the peer for them.
@@ -248,10 +292,16 @@ impl Connection {
 
     /// Sends a frame and returns the response, with the length prefix removed.
     async fn exchange(&mut self, frame: &[u8], idle_timeout: Option<Duration>) -> io::Result<Bytes> {
+        self.send(frame, 1, idle_timeout).await?;
+        self.receive(0, idle_timeout).await
+    }
+
+    /// Sends the frames of `count` requests.
+    async fn send(&mut self, frames: &[u8], count: usize, idle_timeout: Option<Duration>) -> io::Result<()> {
         if self.is_broken {
             return Err(io::Error::new(io::ErrorKind::BrokenPipe, "an earlier request has failed"));
         }
-        // Mark the connection as broken until the whole frame is written, in case the caller cancels partway.
+        // Mark the connection as broken until all frames are written, in case the caller cancels partway.
         self.is_broken = true;
         if let Some((login, at)) = self.reauthentication.as_mut().filter(|(_, at)| monotonic() >= *at)
             && self.expected == 0
@@ -269,13 +319,18 @@ impl Connection {
                 None => self.reauthentication = None,
             }
         }
-        self.requests.send(frame).await?;
+        self.requests.send(frames).await?;
         self.is_broken = false;
-        self.expected += 1;
+        self.expected += count;
+        Ok(())
+    }
+
+    /// Returns the response after which `later` more are expected. Discards the responses before it.
+    async fn receive(&mut self, later: usize, idle_timeout: Option<Duration>) -> io::Result<Bytes> {
         loop {
             let response = self.responses.read(idle_timeout).await.inspect_err(|_| self.is_broken = true)?;
             self.expected -= 1;
-            if self.expected == 0 {
+            if self.expected == later {
                 return Ok(response);
             }
         }

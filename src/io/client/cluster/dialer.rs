@@ -166,7 +166,7 @@ pub async fn call_any(
     response.map_err(|error| call_error(request.api_key(), &error, timeout))
 }
 
-fn call_error(key: i16, error: &io::Error, timeout: Duration) -> ClientError {
+pub(super) fn call_error(key: i16, error: &io::Error, timeout: Duration) -> ClientError {
     match error.kind() {
         ErrorKind::Unsupported => {
             let api = ApiKey::try_from(key).map_or_else(|()| format!("API {key}"), |key| format!("{key:?}"));

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
 use kafka_protocol::messages::describe_quorum_response::{PartitionData, ReplicaState, TopicData};
-use kafka_protocol::messages::{AllocateProducerIdsRequest, DescribeQuorumRequest, DescribeQuorumResponse};
+use kafka_protocol::messages::{
+    AllocateProducerIdsRequest, AllocateProducerIdsResponse, DescribeQuorumRequest, DescribeQuorumResponse,
+};
 use kafka_protocol::protocol::Request;
 use wire::broker_heartbeat::BrokerHeartbeatRequest;
 
@@ -25,6 +27,25 @@ async fn connected(peer: &Peer) -> (Connection, PeerConnection) {
     let ranges = [(AllocateProducerIdsRequest::KEY, 0, 0)];
     tokio::join!(connection.negotiate(far()), peer.advertise(&ranges)).0.unwrap();
     (connection, peer)
+}
+
+#[tokio::test]
+async fn several_requests_are_sent_before_the_first_response() {
+    let (mut connection, mut peer) = connected(&Peer::bind()).await;
+    let response = |start: i64| AllocateProducerIdsResponse::default().with_producer_id_start(start.into());
+    let request = AllocateProducerIdsRequest::default();
+    // The late response to this call must be discarded.
+    connection.call_all(&[&request], Duration::from_millis(20)).await.err().unwrap();
+    let served = async {
+        let requests = [peer.request().await, peer.request().await, peer.request().await];
+        for (request, start) in requests.into_iter().zip(0..) {
+            peer.respond::<AllocateProducerIdsRequest>(request, &response(start)).await;
+        }
+    };
+    let requests: [&dyn wire::client::AnyRequest; 2] = [&request, &request];
+    let responses = tokio::join!(connection.call_all(&requests, Duration::from_secs(60)), served).0.unwrap();
+    let responses = responses.into_iter().map(|it| it.into_typed::<AllocateProducerIdsRequest>());
+    assert_eq!(Vec::from_iter(responses), [response(1), response(2)]);
 }
 
 #[tokio::test]
