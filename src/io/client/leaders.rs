@@ -1,7 +1,7 @@
 //! The metadata of topics, and requests to the leaders of their partitions.
 
 use std::any::Any;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use host::clock::monotonic;
 use host::task::compiled_once;
@@ -54,7 +54,11 @@ pub fn name(topic: &MetadataResponseTopic) -> TopicName {
 pub fn by_topic<'a>(partitions: impl IntoIterator<Item = &'a TopicPartition>) -> BTreeMap<TopicName, Vec<i32>> {
     let mut topics = BTreeMap::<TopicName, Vec<i32>>::new();
     for partition in partitions {
-        topics.entry(partition.topic.clone()).or_default().push(partition.partition.0);
+        // The partitions are usually sorted, and then most of them need no search.
+        match topics.last_entry() {
+            Some(last) if *last.key() == partition.topic => last.into_mut().push(partition.partition.0),
+            _ => topics.entry(partition.topic.clone()).or_default().push(partition.partition.0),
+        }
     }
     topics
 }
@@ -77,65 +81,81 @@ pub async fn call_leaders<R: ClientRequest + 'static, T: Send + 'static>(
     let results = |response: AnyResponse| {
         let mut found = Found::new();
         for (partition, code, result) in results(response.into_typed::<R>()) {
-            found.insert(partition, (code, Box::new(result)));
+            found.push((partition, code, Box::new(result)));
         }
         found
     };
-    let pending = partitions.collect_set();
-    let done = call_leaders_any(cluster, pending, &|topics| Box::new(request(topics)), &results).await?;
+    let mut partitions = Vec::from_iter(partitions);
+    partitions.order();
+    partitions.dedup();
+    let done = call_leaders_any(cluster, &partitions, &|topics| Box::new(request(topics)), &results).await?;
     let typed = |result: AnyResult| *result.downcast().expect("`results` has made it");
-    Ok(done.into_iter().map(|(partition, result)| (partition, result.map(typed))).collect_map())
+    let mut all = Results::new();
+    for (partition, result) in partitions.into_iter().zip(done) {
+        if let Some(result) = result {
+            all.insert(partition, result.map(typed));
+        }
+    }
+    Ok(all)
 }
 
 /// The result for one partition, of any type.
 type AnyResult = Box<dyn Any + Send>;
 /// The error code and the result of each partition in a response.
-type Found = BTreeMap<TopicPartition, (i16, AnyResult)>;
+type Found = Vec<(TopicPartition, i16, AnyResult)>;
 /// Builds the request for one leader's partitions.
 type MakeRequest<'a> = dyn Fn(BTreeMap<TopicName, Vec<i32>>) -> Box<dyn AnyRequest> + Sync + 'a;
 
+/// Returns the result for each of `partitions`, which must be sorted. A partition is known by its index in that list,
+/// because maps with thousands of topic names are slow.
 #[compiled_once]
 async fn call_leaders_any(
     cluster: &mut Cluster,
-    mut pending: BTreeSet<TopicPartition>,
+    partitions: &[TopicPartition],
     request: &MakeRequest<'_>,
     results: &(dyn Fn(AnyResponse) -> Found + Sync),
-) -> Result<Results<AnyResult>, ClientError> {
+) -> Result<Vec<Option<Result<AnyResult, ClientError>>>, ClientError> {
     let (now, retries) = (monotonic(), cluster.patience.start_retries());
-    if !pending.iter().all(|partition| cluster.leaders.is_fresh(partition, now)) {
-        refresh_leaders(cluster, &pending).await?;
+    let mut pending = Vec::from_iter(0..partitions.len());
+    let grouped = |indexes: &[usize]| by_topic(indexes.iter().map(|index| &partitions[*index]));
+    if !cluster.leaders.are_fresh(partitions, now) {
+        refresh_leaders(cluster, grouped(&pending)).await?;
     }
-    let (mut done, mut is_last_round) = (Results::new(), false);
+    let mut done: Vec<Option<Result<AnyResult, ClientError>>> = Vec::new();
+    done.resize_with(partitions.len(), || None);
+    let mut is_last_round = false;
     while !pending.is_empty() {
-        let mut by_leader = BTreeMap::<i32, Vec<TopicPartition>>::new();
-        for partition in std::mem::take(&mut pending) {
-            match cluster.leaders.leader(&partition) {
-                Some(leader) if leader >= 0 => by_leader.entry(leader).or_default().push(partition),
-                Some(_) => drop(done.insert(partition, Err(no_leader()))),
+        let mut by_leader = BTreeMap::<i32, Vec<usize>>::new();
+        for index in std::mem::take(&mut pending) {
+            match cluster.leaders.leader(&partitions[index]) {
+                Some(leader) if leader >= 0 => by_leader.entry(leader).or_default().push(index),
+                Some(_) => done[index] = Some(Err(no_leader())),
                 None => {
-                    let error = ClientError::kafka(ErrorCode::UnknownTopicOrPartition, "no such partition");
-                    done.insert(partition, Err(error));
+                    done[index] =
+                        Some(Err(ClientError::kafka(ErrorCode::UnknownTopicOrPartition, "no such partition")));
                 }
             }
         }
-        let requests: Vec<_> = by_leader.values().map(|partitions| request(by_topic(partitions))).collect();
+        let requests: Vec<_> = by_leader.values().map(|asked| request(grouped(asked))).collect();
         let calls = by_leader.keys().copied().zip(requests.iter().map(Box::as_ref)).collect();
         let responses = cluster.call_brokers_any(calls).await;
         // The partitions that a retry may help, each with the leader that was asked.
         let (mut failed, mut unreachable) = (Vec::new(), Vec::new());
-        for ((leader, response), partitions) in responses.into_iter().zip(by_leader.into_values()) {
+        for ((leader, response), asked) in responses.into_iter().zip(by_leader.into_values()) {
             if let Err(error @ ClientError::Connection(_)) = &response {
                 unreachable.push((leader, error.clone()));
             }
-            let mut found = response.map(results);
-            for partition in partitions {
-                let (may_retry, result) = match found.as_mut().map(|found| found.remove(&partition)) {
+            let mut found = response.map(|response| in_order(partitions, &asked, results(response)));
+            for (place, index) in asked.into_iter().enumerate() {
+                let (may_retry, result) = match found.as_mut().map(|found| found[place].take()) {
                     Ok(Some((code, result))) => (error::is_transient(code), error::check(code, None).map(|()| result)),
                     Ok(None) => (false, Err(ClientError::Connection(format!("broker {leader} sent no result")))),
                     Err(error) => (error.is_transient(), Err(error.clone())),
                 };
-                failed.extend(may_retry.then(|| (partition.clone(), leader)));
-                done.insert(partition, result);
+                if may_retry {
+                    failed.push((index, leader));
+                }
+                done[index] = Some(result);
             }
         }
         if failed.is_empty() || is_last_round {
@@ -143,21 +163,38 @@ async fn call_leaders_any(
         }
         let is_worth_waiting = failed.iter().any(|(_, leader)| cluster.patience.given_up(*leader).is_none());
         is_last_round = !(is_worth_waiting && cluster.patience.backs_off(retries).await);
-        pending = failed.iter().map(|(partition, _)| partition.clone()).collect_set();
-        match refresh_leaders(cluster, &pending).await {
+        failed.order();
+        pending = failed.iter().map(|(index, _)| *index).collect();
+        match refresh_leaders(cluster, grouped(&pending)).await {
             // Do not fail the whole call, because the caller must learn which partitions have succeeded. The other
             // partitions keep their last errors.
-            Err(_) if done.values().any(Result::is_ok) => break,
+            Err(_) if done.iter().flatten().any(Result::is_ok) => break,
             refreshed => refreshed?,
         }
         if is_last_round {
             unreachable.iter().for_each(|(leader, error)| cluster.patience.give_up_on(*leader, error));
             // The time is up, but a leader that was elected during the wait can still be asked.
-            failed.retain(|(partition, asked)| cluster.leaders.leader(partition) != Some(*asked));
-            pending = failed.into_iter().map(|(partition, _)| partition).collect_set();
+            failed.retain(|(index, asked)| cluster.leaders.leader(&partitions[*index]) != Some(*asked));
+            pending = failed.into_iter().map(|(index, _)| index).collect();
         }
     }
     Ok(done)
+}
+
+/// Arranges the entries of a response in the order of `asked`, the ascending indexes of the partitions in the request.
+fn in_order(partitions: &[TopicPartition], asked: &[usize], found: Found) -> Vec<Option<(i16, AnyResult)>> {
+    let mut ordered = Vec::new();
+    ordered.resize_with(asked.len(), || None);
+    for (position, (partition, code, result)) in found.into_iter().enumerate() {
+        let place = match asked.get(position) {
+            Some(index) if partitions[*index] == partition => Ok(position),
+            _ => asked.binary_search_by(|index| partitions[*index].cmp(&partition)),
+        };
+        if let Ok(place) = place {
+            ordered[place] = Some((code, result));
+        }
+    }
+    ordered
 }
 
 /// Returns the error of a partition that is offline.
@@ -199,8 +236,8 @@ pub fn tolerate<T>(
     Ok(values)
 }
 
-async fn refresh_leaders(cluster: &mut Cluster, partitions: &BTreeSet<TopicPartition>) -> Result<(), ClientError> {
-    let topics = by_topic(partitions).into_keys();
+async fn refresh_leaders(cluster: &mut Cluster, topics: BTreeMap<TopicName, Vec<i32>>) -> Result<(), ClientError> {
+    let topics = topics.into_keys();
     let topics = topics.map(|name| MetadataRequestTopic::default().with_name(Some(topic_name(&name)))).collect();
     let request = MetadataRequest::default().with_topics(Some(topics)).with_allow_auto_topic_creation(false);
     cluster.metadata(&request).await.map(drop)
@@ -217,10 +254,13 @@ pub async fn list_offsets(
     timestamps: &BTreeMap<TopicPartition, i64>,
     is_read_committed: bool,
 ) -> Result<Results<i64>, ClientError> {
+    // Most callers ask for the same timestamp everywhere, which then needs no lookup for each partition.
+    let first = timestamps.values().next();
+    let common = first.filter(|_| timestamps.values().all(|timestamp| Some(timestamp) == first));
     let request = |topics: BTreeMap<TopicName, Vec<i32>>| {
         let topic = |(topic, partitions): (TopicName, Vec<i32>)| {
             let partition = |partition: i32| {
-                let timestamp = timestamps.get(&TopicPartition::new(topic.clone(), partition));
+                let timestamp = common.or_else(|| timestamps.get(&TopicPartition::new(topic.clone(), partition)));
                 let timestamp = timestamp.copied().unwrap_or(LATEST);
                 ListOffsetsPartition::default().with_partition_index(partition).with_timestamp(timestamp)
             };

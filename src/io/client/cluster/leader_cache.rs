@@ -36,10 +36,14 @@ impl LeaderCache {
         self.0.get(&partition.topic)?.leaders.get(&partition.partition.0).copied()
     }
 
-    /// Returns true if the partition had a leader in a recent response.
-    pub fn is_fresh(&self, partition: &TopicPartition, now: Instant) -> bool {
-        self.0.get(&partition.topic).is_some_and(|topic| now < topic.expires)
-            && self.leader(partition).is_some_and(|leader| leader >= 0)
+    /// Returns true if each of the partitions had a leader in a recent response.
+    pub fn are_fresh(&self, partitions: &[TopicPartition], now: Instant) -> bool {
+        partitions.chunk_by(|a, b| a.topic == b.topic).all(|partitions| {
+            let Some(topic) = self.0.get(&partitions[0].topic) else { return false };
+            let has_leader =
+                |it: &TopicPartition| topic.leaders.get(&it.partition.0).is_some_and(|leader| *leader >= 0);
+            now < topic.expires && partitions.iter().all(has_leader)
+        })
     }
 }
 
@@ -58,7 +62,7 @@ mod tests {
         let topic = MetadataResponseTopic::default().with_name(Some(topic_name("orders")));
         let (mut cache, now) = (LeaderCache::default(), host::clock::monotonic());
         cache.update(&MetadataResponse::default().with_topics(vec![topic.with_partitions(partitions.into())]), now);
-        let fresh = |now| [0, 1, 2].map(|index| cache.is_fresh(&TopicPartition::new("orders", index), now));
+        let fresh = |now| [0, 1, 2].map(|index| cache.are_fresh(&[TopicPartition::new("orders", index)], now));
         assert_eq!(fresh(now), [true, false, false]);
         assert_eq!(fresh(now.plus_ms(MAX_AGE_MS)), [false; 3]);
     }
