@@ -14,6 +14,9 @@ use crate::layout::table::{self, Table};
 use crate::layout::{self, Tone, View, link};
 use crate::visit::Visit;
 
+/// The subjects of a page are described in parts of this size, so that a slow registry still yields some details.
+const SUBJECTS_AT_ONCE: usize = 16;
+
 pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let (request, registry) = (visit.request, visit.registry());
     let with_deleted = request.parameter("deleted").is_some();
@@ -63,10 +66,12 @@ fn level(subject: &ListedSubject) -> &str {
 async fn details(visit: &Visit<'_>, registry: &RegistryClient, names: &[String]) -> BTreeMap<String, ListedSubject> {
     let (mut details, mut failure) = (BTreeMap::new(), None);
     let describe = async {
-        for name in names {
-            match registry.subject(name).await {
-                Ok(subject) => _ = details.insert(name.clone(), subject),
-                Err(error) => failure = Some(error.to_string()),
+        for names in names.chunks(SUBJECTS_AT_ONCE) {
+            for subject in registry.describe(names).await.unwrap_or_else(|error| vec![Err(error)]) {
+                match subject {
+                    Ok(subject) => _ = details.insert(subject.name.clone(), subject),
+                    Err(error) => failure = Some(error.to_string()),
+                }
             }
         }
     };

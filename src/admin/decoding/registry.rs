@@ -56,10 +56,10 @@ struct Cache {
 impl SchemaRegistry {
     /// Creates a client for the registry at this address, such as `http://user:password@registry:8081`.
     pub fn at(url: &str) -> Self {
-        let url = url.trim_end_matches('/').to_owned();
+        let api = tls::https::RestApi::at(url);
         let fetch = move |path: &str| {
             let warn = |error: &String| tracing::warn!("a request to the schema registry failed: {error}");
-            let document = match tls::https::call("GET", &format!("{url}{path}"), None, REQUEST_TIMEOUT) {
+            let document = match api.call("GET", path, None, REQUEST_TIMEOUT) {
                 Ok((200..300, body)) => Ok(Some(String::from_utf8_lossy(&body).into_owned())),
                 Ok((404, _)) => Ok(None),
                 Ok((status, _)) => Err(format!("http status: {status}")),

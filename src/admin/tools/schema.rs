@@ -7,6 +7,7 @@ pub mod diff;
 pub mod export;
 mod import;
 pub mod list;
+mod listing;
 pub mod register;
 mod settings;
 pub mod transfer;

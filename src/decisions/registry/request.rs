@@ -115,6 +115,11 @@ impl Request {
         }
     }
 
+    /// Returns true if the request reads a config or a mode. That takes one lookup, and the answer is small.
+    pub fn reads_setting(&self) -> bool {
+        self.method == "GET" && matches!(self.path.first().map(String::as_str), Some("config" | "mode"))
+    }
+
     /// Returns the answer if it does not depend on the state. This includes requests for associations, which
     /// deserializers send before any other request.
     pub fn constant_answer(&self, caller: &dyn Caller) -> Option<Result<String>> {

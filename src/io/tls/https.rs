@@ -6,6 +6,7 @@ mod resolver;
 mod stream;
 
 use std::io::ErrorKind;
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -16,7 +17,7 @@ use tracing::warn;
 use ureq::config::ConfigBuilder;
 use ureq::http::{Request, Response};
 use ureq::typestate::AgentScope;
-use ureq::{Agent, Body};
+use ureq::{Agent, AsSendBody, Body};
 
 use crate::TlsError;
 use crate::client::client_config;
@@ -26,7 +27,7 @@ pub use stream::WebTls;
 
 /// The maximum size of a response body.
 const MAX_BYTES: u64 = 1 << 20;
-/// The maximum size of a response body for [`call`], which may get long lists.
+/// The maximum size of a response body for a [`RestApi`], which may get long lists.
 const MAX_API_BYTES: u64 = 32 << 20;
 /// The maximum number of characters quoted from an error response.
 const MAX_REASON: usize = 300;
@@ -147,31 +148,73 @@ impl Endpoint {
     }
 }
 
-/// Sends a request to a REST API, and returns the status and the body of the response. The system must trust the
-/// server's certificate. The proxy comes from `HTTPS_PROXY` and the related environment variables. This call blocks.
-///
-/// # Errors
-/// There is no response in time, or it is larger than 32 MiB.
-pub fn call(method: &str, url: &str, json: Option<&str>, timeout: Duration) -> Result<(u16, Vec<u8>), String> {
-    let mut config = config(url).timeout_global(Some(timeout));
-    if method != "GET" {
-        // Follow no redirects. A redirect would turn the request into a GET, whose success would not mean that the
-        // change was made.
-        config = config.max_redirects(0);
+/// A client for a REST API, which keeps its connections open for later requests. Clones share these connections. The
+/// system must trust the server's certificate. The proxy comes from `HTTPS_PROXY` and the related environment variables.
+#[derive(Clone)]
+pub struct RestApi {
+    /// The URL may contain a password.
+    url: Arc<str>,
+    agent: Agent,
+}
+
+impl RestApi {
+    /// The number of connections that are kept open. Send at most this many requests at once.
+    pub const CONNECTIONS: usize = 8;
+
+    /// Creates a client for the API below `url`. It connects at the first request.
+    pub fn at(url: &str) -> Self {
+        let config = config(url).max_idle_connections_per_host(Self::CONNECTIONS).build();
+        let agent = connector::agent(config, LoginOptions::default(), JavaProperties::default());
+        Self { url: url.trim_end_matches('/').into(), agent }
     }
-    let agent = connector::agent(config.build(), LoginOptions::default(), JavaProperties::default());
-    let request = match split_login(url) {
-        Some((url, authorization)) => Request::builder().method(method).uri(url).header("Authorization", authorization),
-        None => Request::builder().method(method).uri(url),
-    };
-    let send = || -> Result<_, ureq::Error> {
-        let mut response = match json {
-            Some(json) => agent.run(request.header("Content-Type", "application/json").body(json)?)?,
-            None => agent.run(request.body(())?)?,
+
+    /// Sends a request for `target`, a path with its query. Returns the status and the body of the response. This call
+    /// blocks.
+    ///
+    /// # Errors
+    /// There is no response in time, or it is larger than 32 MiB.
+    pub fn call(
+        &self,
+        method: &str,
+        target: &str,
+        json: Option<&str>,
+        timeout: Duration,
+    ) -> Result<(u16, Vec<u8>), String> {
+        let url = format!("{}{target}", self.url);
+        let request = match split_login(&url) {
+            Some((url, authorization)) => Request::builder().uri(url).header("Authorization", authorization),
+            None => Request::builder().uri(url),
         };
+        let request = request.method(method);
+        let response = match json {
+            Some(json) => self.run(request.header("Content-Type", "application/json").body(json), timeout),
+            None => self.run(request.body(()), timeout),
+        };
+        response.map_err(|error| error.to_string())
+    }
+
+    fn run(
+        &self,
+        request: ureq::http::Result<Request<impl AsSendBody>>,
+        timeout: Duration,
+    ) -> Result<(u16, Vec<u8>), ureq::Error> {
+        let request = request?;
+        let is_change = request.method() != "GET";
+        let mut request = self.agent.configure_request(request).timeout_global(Some(timeout));
+        if is_change {
+            // Follow no redirects. A redirect would turn the request into a GET, whose success would not mean that the
+            // change was made.
+            request = request.max_redirects(0);
+        }
+        let mut response = self.agent.run(request.build())?;
         Ok((response.status().as_u16(), response.body_mut().with_config().limit(MAX_API_BYTES).read_to_vec()?))
-    };
-    send().map_err(|error| error.to_string())
+    }
+}
+
+impl std::fmt::Debug for RestApi {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("RestApi").finish_non_exhaustive()
+    }
 }
 
 fn is_https(url: &str) -> bool {

@@ -6,14 +6,23 @@ use std::time::Duration;
 use bytes::Bytes;
 use client::cluster::{Address, Cluster, Dialer};
 use decoding::{Encoder, SchemaError, SchemaRegistry};
+use futures_util::{StreamExt as _, TryStreamExt as _};
+use host::task::compiled_once;
 use kafka_protocol::messages::{ApiKey, DescribeClusterRequest};
 use model::ErrorCode;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use tls::https::RestApi;
 use tokio::sync::Mutex;
 use wire::own_fields::{self, RegistryAnswer, RegistryCall};
 
 use crate::error::ToolError;
+
+/// The pause before a request is repeated that the registry has refused for its rate limit.
+const RATE_LIMIT_PAUSE: Duration = Duration::from_millis(500);
+
+/// A result for each of several items, in their order.
+pub type Each<T> = Vec<Result<T, ToolError>>;
 
 /// A client for a schema registry. A request for something that does not exist fails with RESOURCE_NOT_FOUND, and a
 /// request to a broker without a registry fails with UNSUPPORTED_VERSION.
@@ -25,11 +34,7 @@ pub struct RegistryClient {
 
 #[derive(Clone)]
 enum Route {
-    /// The URL may contain a password.
-    Http {
-        url: String,
-        schemas: SchemaRegistry,
-    },
+    Http { api: RestApi, schemas: SchemaRegistry },
     Kafka(Arc<Brokers>),
 }
 
@@ -68,6 +73,11 @@ pub fn if_exists<T>(result: Result<T, ToolError>) -> Result<Option<T>, ToolError
     }
 }
 
+/// Returns the result for a list of one item.
+pub(super) fn only<T>(mut results: Each<T>) -> Result<T, ToolError> {
+    results.remove(0)
+}
+
 impl RegistryClient {
     /// Creates a client for the registry at `url`. Without `url`, it uses the registry of `cluster`, with the same
     /// login. It connects at the first request.
@@ -82,7 +92,7 @@ impl RegistryClient {
 
     /// Creates a client for the registry at `url`.
     pub fn at(url: &str, timeout: Duration) -> Self {
-        let route = Route::Http { url: url.trim_end_matches('/').to_owned(), schemas: SchemaRegistry::at(url) };
+        let route = Route::Http { api: RestApi::at(url), schemas: SchemaRegistry::at(url) };
         Self { route, timeout }
     }
 
@@ -138,6 +148,21 @@ impl RegistryClient {
         parse(&self.send("GET", target, None).await?)
     }
 
+    /// Reads many targets with overlapping requests. Fails as a whole if the registry does not respond, or has a fault.
+    pub(super) async fn get_all<T: DeserializeOwned>(&self, targets: Vec<String>) -> Result<Each<T>, ToolError> {
+        Ok(self.get_bodies(targets).await?.into_iter().map(|body| parse(&body?)).collect())
+    }
+
+    /// Works like [`Self::get_all`], for targets that come from earlier requests. An error stays in its place.
+    pub(super) async fn get_next<T: DeserializeOwned>(&self, targets: Each<String>) -> Result<Each<T>, ToolError> {
+        let mut found = self.get_all(targets.iter().flatten().cloned().collect()).await?.into_iter();
+        let results = targets.into_iter().filter_map(|target| match target {
+            Ok(_) => found.next(),
+            Err(error) => Some(Err(error)),
+        });
+        Ok(results.collect())
+    }
+
     pub(super) async fn post<T: DeserializeOwned>(&self, target: &str, body: &Value) -> Result<T, ToolError> {
         parse(&self.send("POST", target, Some(body.to_string())).await?)
     }
@@ -150,25 +175,41 @@ impl RegistryClient {
         self.send("DELETE", target, None).await.map(drop)
     }
 
-    async fn send(&self, method: &'static str, target: &str, body: Option<String>) -> Result<Bytes, ToolError> {
-        let timeout = self.timeout;
-        let (status, body) = match &self.route {
-            Route::Http { url, .. } => {
-                let url = format!("{url}{target}");
-                let call = host::task::blocking(move || tls::https::call(method, &url, body.as_deref(), timeout));
-                let answer = call.await.unwrap_or_else(|error| Err(error.to_string()));
-                let (status, body) =
-                    answer.map_err(|error| ToolError::Connection(SchemaError::Unavailable(error).to_string()))?;
-                (status.into(), body.into())
+    #[compiled_once]
+    async fn get_bodies(&self, targets: Vec<String>) -> Result<Each<Bytes>, ToolError> {
+        let mut calls = Vec::new();
+        for target in targets {
+            calls.push(RegistryCall { method: "GET".to_owned(), target, ..RegistryCall::default() });
+        }
+        self.send_all(calls).await
+    }
+
+    pub(super) async fn send(&self, method: &str, target: &str, body: Option<String>) -> Result<Bytes, ToolError> {
+        let (method, target, body) = (method.to_owned(), target.to_owned(), body.unwrap_or_default().into());
+        only(self.send_all(vec![RegistryCall { method, target, body, ..RegistryCall::default() }]).await?)
+    }
+
+    #[compiled_once]
+    async fn send_all(&self, calls: Vec<RegistryCall>) -> Result<Each<Bytes>, ToolError> {
+        match &self.route {
+            Route::Http { api, .. } => {
+                let send = |call| async move { self.body_of(call_over_http(api, call, self.timeout).await?) };
+                futures_util::stream::iter(calls).map(send).buffered(RestApi::CONNECTIONS).try_collect().await
             }
             Route::Kafka(brokers) => {
-                let (method, target, body) = (method.to_owned(), target.to_owned(), body.unwrap_or_default().into());
-                let call = RegistryCall { method, target, body, ..RegistryCall::default() };
-                let answer = Box::pin(brokers.call(&call, timeout)).await?;
-                (answer.status, answer.body)
+                brokers.call_all(&calls, self.timeout).await?.into_iter().map(|answer| self.body_of(answer)).collect()
             }
-        };
-        if (200..300).contains(&status) { Ok(body) } else { Err(self.refusal(status, &body)) }
+        }
+    }
+
+    /// Returns the body of a successful answer, or the refusal of this one request. The outer error is a fault of the
+    /// registry, after which further requests are not worth their wait.
+    fn body_of(&self, answer: RegistryAnswer) -> Result<Result<Bytes, ToolError>, ToolError> {
+        match answer.status {
+            200..300 => Ok(Ok(answer.body)),
+            429 | 500.. => Err(self.refusal(answer.status, &answer.body)),
+            _ => Ok(Err(self.refusal(answer.status, &answer.body))),
+        }
     }
 
     fn refusal(&self, status: i32, body: &[u8]) -> ToolError {
@@ -192,18 +233,42 @@ impl std::fmt::Debug for RegistryClient {
     }
 }
 
+/// Sends a request, and repeats it for up to `timeout` while it exceeds the registry's rate limit.
+async fn call_over_http(api: &RestApi, call: RegistryCall, timeout: Duration) -> Result<RegistryAnswer, ToolError> {
+    let deadline = host::clock::monotonic().plus(timeout);
+    loop {
+        let (api, call) = (api.clone(), call.clone());
+        let attempt = host::task::blocking(move || {
+            let json = str::from_utf8(&call.body).ok().filter(|json| !json.is_empty());
+            api.call(&call.method, &call.target, json, timeout)
+        });
+        let answer = attempt.await.unwrap_or_else(|error| Err(error.to_string()));
+        let (status, body) =
+            answer.map_err(|error| ToolError::Connection(SchemaError::Unavailable(error).to_string()))?;
+        if status != 429 || host::clock::monotonic() >= deadline {
+            return Ok(RegistryAnswer { status: status.into(), body: body.into(), ..RegistryAnswer::default() });
+        }
+        host::task::sleep(RATE_LIMIT_PAUSE).await;
+    }
+}
+
 impl Brokers {
-    async fn call(&self, call: &RegistryCall, timeout: Duration) -> Result<RegistryAnswer, ToolError> {
+    async fn call_all(&self, calls: &[RegistryCall], timeout: Duration) -> Result<Vec<RegistryAnswer>, ToolError> {
         let mut connection = self.connection.lock().await;
         let cluster = match &mut *connection {
             Some(cluster) => cluster,
             none => none.insert(Cluster::start(self.addresses.clone(), self.dialer.clone(), timeout).await?),
         };
-        let request = DescribeClusterRequest::default().with_unknown_tagged_fields(own_fields::with(call));
-        if cluster.supports(ApiKey::DescribeCluster as i16, 0)
-            && let Some(answer) = own_fields::get(&cluster.call(&request).await?.unknown_tagged_fields)
-        {
-            return Ok(answer);
+        if cluster.supports(ApiKey::DescribeCluster as i16, 0) {
+            let mut requests = Vec::new();
+            for call in calls {
+                requests.push(DescribeClusterRequest::default().with_unknown_tagged_fields(own_fields::with(call)));
+            }
+            let responses = cluster.call_all(&requests).await?;
+            let answers = responses.iter().map(|response| own_fields::get(&response.unknown_tagged_fields));
+            if let Some(answers) = answers.collect() {
+                return Ok(answers);
+            }
         }
         let remedy = "start it with `ottla --registry`, or name another with `--schema-registry URL`";
         Err(ToolError::kafka(ErrorCode::UnsupportedVersion, format!("the broker has no schema registry: {remedy}")))

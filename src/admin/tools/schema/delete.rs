@@ -1,11 +1,13 @@
 //! `ottla schema delete`.
 
+use std::collections::BTreeSet;
+
 use client::protocol::joined;
 use model::ErrorCode;
 use sorting::Collect as _;
 
-use super::client::{RegistryClient, if_exists};
-use super::version::{number, path};
+use super::client::{Each, RegistryClient, if_exists, only};
+use super::version::{Numbers, number, path};
 use crate::changes::Changes;
 use crate::error::ToolError;
 use crate::patterns;
@@ -28,13 +30,33 @@ pub struct DeleteArgs {
     dry_run: bool,
 }
 
+/// The state of the versions to delete.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Found {
+    /// At least one is not deleted.
+    Live,
+    OnlySoftDeleted,
+}
+
 pub async fn run(registry: &RegistryClient, args: &DeleteArgs) -> Result<Report, ToolError> {
     let mut changes = Changes::new(args.dry_run);
-    for subject in &select(registry, args).await? {
-        let name = args.version.map_or(subject.clone(), |version| format!("{subject} version {version}"));
-        match delete(registry, subject, args).await {
-            Ok(false) => changes.skip(name, "already soft-deleted"),
-            result => changes.add(name, result.map(drop)),
+    let selected = select(registry, args).await?;
+    let mut seen = BTreeSet::new();
+    let subjects = Vec::from_iter(selected.iter().map(String::as_str).filter(|subject| seen.insert(*subject)));
+    let mut has_deleted = false;
+    for (subject, mut checked) in subjects.iter().zip(check(registry, &subjects, args).await?) {
+        // The schemas that referred to this subject may be among those that were just deleted.
+        if has_deleted && checked.is_err() {
+            checked = check(registry, &[subject], args).await.and_then(only);
+        }
+        let name = args.version.map_or((*subject).to_owned(), |version| format!("{subject} version {version}"));
+        match checked {
+            Ok(Found::OnlySoftDeleted) if !args.permanent => changes.skip(name, "already soft-deleted"),
+            Ok(found) if !args.dry_run => {
+                changes.add(name, delete(registry, subject, found, args).await);
+                has_deleted = true;
+            }
+            checked => changes.add(name, checked.map(drop)),
         }
     }
     Ok(changes.report(if args.permanent { "deleted permanently" } else { "soft-deleted" }))
@@ -57,31 +79,62 @@ async fn select(registry: &RegistryClient, args: &DeleteArgs) -> Result<Vec<Stri
     patterns::matching(&args.subjects, &all, may_select, no_match)
 }
 
-/// Returns false if there is nothing to do.
-async fn delete(registry: &RegistryClient, subject: &str, args: &DeleteArgs) -> Result<bool, ToolError> {
-    let ((mut live, mut deleted), mut target) = (registry.numbers(subject).await?, path(subject));
-    if let Some(version) = args.version {
+/// Checks that the versions to delete exist, and that no schema refers to them. A permanent delete has two steps, and
+/// should not be refused after the first one.
+async fn check(registry: &RegistryClient, subjects: &[&str], args: &DeleteArgs) -> Result<Each<Found>, ToolError> {
+    let mut results = Vec::new();
+    let mut targets = Vec::new();
+    let mut places = Vec::new();
+    for (index, numbers) in registry.numbers_of(subjects).await?.into_iter().enumerate() {
+        let chosen = numbers.and_then(|numbers| chosen(numbers, args.version));
+        if let Ok((live, deleted)) = &chosen {
+            for version in live.iter().chain(deleted.iter().filter(|_| args.permanent)) {
+                let subject = path(subjects[index]);
+                targets.push(format!("{subject}/versions/{version}/referencedby?deleted={}", args.permanent));
+                places.push((index, *version));
+            }
+        }
+        results.push(chosen.map(|(live, _)| if live.is_empty() { Found::OnlySoftDeleted } else { Found::Live }));
+    }
+    for ((index, version), referrers) in places.into_iter().zip(registry.get_all::<Vec<i32>>(targets).await?) {
+        let error = match if_exists(referrers) {
+            Ok(Some(ids)) if !ids.is_empty() => {
+                let message =
+                    format!("version {version} is referenced by the schemas with these ids: {}", joined(&ids));
+                ToolError::kafka(ErrorCode::InvalidRequest, message)
+            }
+            Ok(_) => continue,
+            Err(error) => error,
+        };
+        if results[index].is_ok() {
+            results[index] = Err(error);
+        }
+    }
+    Ok(results)
+}
+
+/// Keeps only `version` among the numbers of a subject, if it is given.
+fn chosen((mut live, mut deleted): Numbers, version: Option<i32>) -> Result<Numbers, ToolError> {
+    if let Some(version) = version {
         live.retain(|number| *number == version);
         deleted.retain(|number| *number == version);
         if live.is_empty() && deleted.is_empty() {
             return Err(ToolError::kafka(ErrorCode::ResourceNotFound, "the subject has no such version"));
         }
+    }
+    Ok((live, deleted))
+}
+
+async fn delete(registry: &RegistryClient, subject: &str, found: Found, args: &DeleteArgs) -> Result<(), ToolError> {
+    let mut target = path(subject);
+    if let Some(version) = args.version {
         target += &format!("/versions/{version}");
     }
-    // Check the references first. A permanent delete has two steps, and should not be refused after the first one.
-    for version in live.iter().chain(deleted.iter().filter(|_| args.permanent)) {
-        let referrers = format!("{}/versions/{version}/referencedby?deleted={}", path(subject), args.permanent);
-        let ids: Vec<i32> = if_exists(registry.get(&referrers).await)?.unwrap_or_default();
-        if !ids.is_empty() {
-            let message = format!("version {version} is referenced by the schemas with these ids: {}", joined(&ids));
-            return Err(ToolError::kafka(ErrorCode::InvalidRequest, message));
-        }
-    }
-    if !args.dry_run && !live.is_empty() {
+    if found == Found::Live {
         registry.delete(&target).await?;
     }
-    if !args.dry_run && args.permanent {
+    if args.permanent {
         registry.delete(&format!("{target}?permanent=true")).await?;
     }
-    Ok(args.permanent || !live.is_empty())
+    Ok(())
 }

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use model::ErrorCode;
 use serde::{Deserialize, Serialize};
 use sorting::Order as _;
 
 use super::client::{RegistryClient, if_exists};
-use super::settings::{DEFAULT_CONTEXT, GLOBAL_CONTEXT, Settings};
+use super::settings::{DEFAULT_CONTEXT, GLOBAL_CONTEXT, Settings, is_alias};
 use super::version::SchemaVersion;
 use crate::error::ToolError;
 use crate::printable::printable_json;
@@ -23,27 +24,41 @@ pub struct ExportedSchemas {
 }
 
 pub async fn run(registry: &RegistryClient) -> Result<Report, ToolError> {
-    let (subjects, mut exported, mut is_partial) = (registry.subjects(true).await?, ExportedSchemas::default(), false);
+    let subjects = registry.subjects(true).await?;
     let mut scopes = vec![DEFAULT_CONTEXT.to_owned()];
     if let Some(contexts) = if_exists(registry.get::<Vec<String>>("/contexts").await)? {
         scopes.extend(contexts.iter().map(|name| format!(":{name}:")).chain([GLOBAL_CONTEXT.to_owned()]));
     }
-    for scope in scopes.iter().chain(&subjects) {
-        let settings = registry.settings(scope).await?;
+    let scopes = Vec::from_iter(scopes.iter().chain(&subjects).map(String::as_str));
+    let mut exported = ExportedSchemas::default();
+    let mut listing = registry.listing("").await;
+    for (scope, settings) in scopes.iter().zip(registry.settings(&scopes).await?) {
+        if settings.config.as_ref().is_some_and(is_alias) {
+            listing.remove(*scope);
+        }
         if !settings.is_empty() {
-            exported.settings.insert(scope.clone(), settings);
+            exported.settings.insert((*scope).to_owned(), settings);
         }
     }
+    let mut unlisted = Vec::new();
     for subject in &subjects {
-        let (live, deleted) = registry.numbers(subject).await?;
-        for number in live.iter().chain(&deleted) {
-            let version = registry.version(subject, Some(*number)).await?;
-            if version.subject != *subject {
-                note(format!("missing: the versions of {subject}, which its alias {} hides", version.subject));
+        match listing.remove(subject) {
+            Some(versions) => exported.versions.extend(versions),
+            None => unlisted.push(subject.as_str()),
+        }
+    }
+    let mut is_partial = false;
+    for (subject, versions) in unlisted.iter().zip(registry.histories(&unlisted).await?) {
+        match versions.first() {
+            Some(first) if first.subject == *subject => exported.versions.extend(versions),
+            Some(first) => {
+                note(format!("missing: the versions of {subject}, which its alias {} hides", first.subject));
                 is_partial = true;
-                break;
             }
-            exported.versions.push(SchemaVersion { is_deleted: deleted.contains(number), ..version });
+            None => {
+                let message = format!("the registry lists the subject {subject}, but finds no versions of it");
+                return Err(ToolError::kafka(ErrorCode::ResourceNotFound, message));
+            }
         }
     }
     exported.versions.order_by_cached_key(SchemaVersion::key);

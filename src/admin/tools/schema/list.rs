@@ -11,7 +11,10 @@ use model::ErrorCode;
 use serde::Serialize;
 use sorting::Collect as _;
 
-use super::client::{RegistryClient, if_exists};
+use super::client::{Each, RegistryClient, if_exists, only};
+use super::listing::Listing;
+use super::settings::{is_alias, level_in};
+use super::version::{Numbers, SchemaVersion, version_path};
 use crate::error::ToolError;
 use crate::report::{Report, Table};
 
@@ -65,11 +68,77 @@ impl RegistryClient {
     /// # Errors
     /// The subject does not exist, or a request fails.
     pub async fn subject(&self, name: &str) -> Result<ListedSubject, ToolError> {
-        let (versions, deleted_versions) = self.numbers(name).await?;
-        let latest = self.version(name, versions.last().or(deleted_versions.last()).copied()).await?;
-        let (schema_type, id, compatibility) = (latest.schema_type, latest.id, self.level(name).await?);
-        Ok(ListedSubject { name: name.to_owned(), schema_type, id, versions, deleted_versions, compatibility })
+        only(self.describe(&[name.to_owned()]).await?)
     }
+
+    /// Works like [`Self::subject`] for many subjects, and returns the result for each.
+    ///
+    /// # Errors
+    /// The registry does not respond.
+    pub async fn describe(&self, names: &[String]) -> Result<Each<ListedSubject>, ToolError> {
+        self.describe_with(names, Listing::new()).await
+    }
+
+    /// Describes subjects, and asks for the versions only of those that `listing` lacks.
+    #[compiled_once]
+    async fn describe_with(&self, names: &[String], listing: Listing) -> Result<Each<ListedSubject>, ToolError> {
+        let names = Vec::from_iter(names.iter().map(String::as_str));
+        let configs = self.effective_configs(&names).await?;
+        let mut subjects = Vec::new();
+        let mut unlisted = Vec::new();
+        for (name, config) in names.iter().zip(&configs) {
+            let subject = match listing.get(*name) {
+                Some(versions) if !config.as_ref().is_ok_and(is_alias) => ListedSubject::of(name, versions),
+                _ => None,
+            };
+            if subject.is_none() {
+                unlisted.push(*name);
+            }
+            subjects.push(subject);
+        }
+        let mut others = self.describe_unlisted(&unlisted).await?.into_iter();
+        let mut results = Vec::new();
+        for (subject, config) in subjects.into_iter().zip(configs) {
+            let Some(subject) = subject.map(Ok).or_else(|| others.next()) else { break };
+            results
+                .push(subject.and_then(|subject| Ok(ListedSubject { compatibility: level_in(&config?), ..subject })));
+        }
+        Ok(results)
+    }
+
+    /// Describes subjects without their compatibility levels.
+    async fn describe_unlisted(&self, names: &[&str]) -> Result<Each<ListedSubject>, ToolError> {
+        let numbers = self.numbers_of(names).await?;
+        let mut targets = Vec::new();
+        for (name, numbers) in names.iter().zip(numbers.clone()) {
+            targets.push(numbers.map(|numbers| version_path(name, latest(&numbers))));
+        }
+        let versions = self.get_next(targets).await?;
+        let all = names.iter().zip(numbers).zip(versions);
+        Ok(all.map(|((name, numbers), version)| Ok(ListedSubject::new(name, numbers?, &version?))).collect())
+    }
+}
+
+impl ListedSubject {
+    fn new(name: &str, (versions, deleted_versions): Numbers, latest: &SchemaVersion) -> Self {
+        let (name, schema_type) = (name.to_owned(), latest.schema_type.clone());
+        Self { name, schema_type, id: latest.id, versions, deleted_versions, compatibility: None }
+    }
+
+    fn of(name: &str, versions: &[SchemaVersion]) -> Option<Self> {
+        let (mut live, mut deleted) = Numbers::default();
+        for version in versions {
+            if version.is_deleted { &mut deleted } else { &mut live }.push(version.version);
+        }
+        let numbers = (live, deleted);
+        let latest = latest(&numbers)?;
+        Some(Self::new(name, numbers, versions.iter().rfind(|version| version.version == latest)?))
+    }
+}
+
+/// Returns the latest version that is not deleted, or else the latest soft-deleted one.
+fn latest((live, deleted): &Numbers) -> Option<i32> {
+    live.last().or(deleted.last()).copied()
 }
 
 /// Returns those of `subjects` that the built-in registry would show to the user of `cluster`. For example, the
@@ -94,11 +163,12 @@ pub async fn describable_subjects(cluster: &mut Cluster, mut subjects: Vec<Strin
 }
 
 pub async fn run(registry: &RegistryClient, args: &ListArgs) -> Result<Report, ToolError> {
+    let prefix = args.prefix.as_deref().unwrap_or_default();
+    let mut names = registry.subjects(args.deleted).await?;
+    names.retain(|name| name.starts_with(prefix));
     let mut subjects = Vec::new();
-    for name in registry.subjects(args.deleted).await? {
-        if name.starts_with(args.prefix.as_deref().unwrap_or_default()) {
-            subjects.extend(if_exists(registry.subject(&name).await)?);
-        }
+    for subject in registry.describe_with(&names, registry.listing(prefix).await).await? {
+        subjects.extend(if_exists(subject)?);
     }
     let mut table = Table::new(["SUBJECT", "TYPE", "ID", "COMPATIBILITY", "VERSIONS"]);
     if args.deleted {

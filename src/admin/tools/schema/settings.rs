@@ -4,7 +4,7 @@ use decoding::subject::escaped;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::client::{RegistryClient, if_exists};
+use super::client::{Each, RegistryClient, if_exists, only};
 use crate::error::ToolError;
 
 /// The scope of `/config` and `/mode`. Their responses include the values that this scope only inherits.
@@ -12,6 +12,8 @@ pub const DEFAULT_CONTEXT: &str = ":.:";
 /// The scope that all contexts inherit from.
 pub const GLOBAL_CONTEXT: &str = ":.__GLOBAL:";
 const LEVEL: &str = "compatibilityLevel";
+
+pub type Config = Map<String, Value>;
 
 /// What is set for a subject or a context.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -46,20 +48,42 @@ pub(super) fn path(resource: &str, scope: &str) -> String {
     if scope == DEFAULT_CONTEXT { format!("/{resource}") } else { format!("/{resource}/{}", escaped(scope)) }
 }
 
+pub(super) fn level_in(config: &Config) -> Option<String> {
+    config.get(LEVEL)?.as_str().map(str::to_owned)
+}
+
+/// Returns true if a subject with this config stands for another subject.
+pub(super) fn is_alias(config: &Config) -> bool {
+    config.get("alias").is_some_and(Value::is_string)
+}
+
 impl RegistryClient {
-    pub(super) async fn settings(&self, scope: &str) -> Result<Settings, ToolError> {
-        let config = if_exists(self.get(&path("config", scope)).await)?;
-        let mode: Value = if_exists(self.get(&path("mode", scope)).await)?.unwrap_or_default();
-        Ok(Settings { config, mode: mode["mode"].as_str().map(str::to_owned) })
+    /// Returns the settings of each scope, in order.
+    pub(super) async fn settings(&self, scopes: &[&str]) -> Result<Vec<Settings>, ToolError> {
+        let configs = self.get_all::<Config>(scopes.iter().map(|scope| path("config", scope)).collect()).await?;
+        let modes = self.get_all::<Value>(scopes.iter().map(|scope| path("mode", scope)).collect()).await?;
+        let mut all = Vec::new();
+        for (config, mode) in configs.into_iter().zip(modes) {
+            let config = if_exists(config)?;
+            let mode = if_exists(mode)?.unwrap_or_default();
+            all.push(Settings { config, mode: mode["mode"].as_str().map(str::to_owned) });
+        }
+        Ok(all)
+    }
+
+    /// Returns the config that each subject has or inherits. It is empty if the registry does not report it.
+    pub(super) async fn effective_configs(&self, subjects: &[&str]) -> Result<Each<Config>, ToolError> {
+        let targets = subjects.iter().map(|subject| path("config", subject) + "?defaultToGlobal=true").collect();
+        let configs = self.get_all::<Config>(targets).await?;
+        Ok(configs.into_iter().map(|config| Ok(if_exists(config)?.unwrap_or_default())).collect())
     }
 
     /// Returns the compatibility level that a subject has or inherits.
     pub(super) async fn level(&self, subject: &str) -> Result<Option<String>, ToolError> {
-        let config: Option<Value> = if_exists(self.get(&(path("config", subject) + "?defaultToGlobal=true")).await)?;
-        Ok(config.unwrap_or_default()[LEVEL].as_str().map(str::to_owned))
+        Ok(level_in(&only(self.effective_configs(&[subject]).await?)?))
     }
 
-    pub(super) async fn set_config(&self, scope: &str, mut config: Map<String, Value>) -> Result<(), ToolError> {
+    pub(super) async fn set_config(&self, scope: &str, mut config: Config) -> Result<(), ToolError> {
         if let Some(level) = config.remove(LEVEL) {
             config.insert("compatibility".to_owned(), level);
         }

@@ -12,8 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use decoding::subject::{referred, split};
 use model::ErrorCode;
 use serde::{Deserialize, Serialize};
+use sorting::Collect as _;
 
 use super::client::{RegistryClient, if_exists};
+use super::settings::level_in;
 use super::version::SchemaVersion;
 use crate::error::ToolError;
 use crate::report::first_few;
@@ -63,24 +65,18 @@ impl TopicSchemas {
         warnings: &mut Vec<String>,
     ) -> Result<Self, ToolError> {
         let mut versions = Vec::new();
-        for subject in own_subjects(topic) {
-            let (live, deleted) = if_exists(registry.numbers(&subject).await)?.unwrap_or_default();
-            for number in live.iter().chain(&deleted) {
-                let version = registry.version(&subject, Some(*number)).await?;
+        let subjects = own_subjects(topic);
+        for (subject, history) in subjects.iter().zip(registry.histories(&[&subjects[0], &subjects[1]]).await?) {
+            for version in history {
                 // If the subject is an alias, the response names the subject behind it.
-                versions.push(SchemaVersion {
-                    subject: subject.clone(),
-                    is_deleted: deleted.contains(number),
-                    ..version
-                });
+                versions.push(SchemaVersion { subject: subject.clone(), ..version });
             }
         }
+        let known = versions.iter().map(|version| version.id).collect_set();
+        let others = Vec::from_iter(used.keys.union(&used.values).filter(|id| !known.contains(id)).map(|id| (*id, "")));
         let mut unknown = Vec::new();
-        for id in used.keys.union(&used.values) {
-            if versions.iter().any(|version| version.id == *id) {
-                continue;
-            }
-            match holder_of(registry, *id).await? {
+        for ((id, _), found) in others.iter().zip(registry.with_ids(&others).await?) {
+            match in_default_context(found)? {
                 Some(version) => versions.push(version),
                 None => unknown.push(id),
             }
@@ -91,8 +87,9 @@ impl TopicSchemas {
         }
         add_references(registry, &mut versions).await?;
         let mut levels = BTreeMap::new();
-        for subject in BTreeSet::from_iter(versions.iter().map(|version| &version.subject)) {
-            levels.extend(registry.level(subject).await?.map(|level| (subject.clone(), level)));
+        let subjects = Vec::from_iter(versions.iter().map(|version| version.subject.as_str()).collect_set());
+        for (subject, config) in subjects.iter().zip(registry.effective_configs(&subjects).await?) {
+            levels.extend(level_in(&config?).map(|level| ((*subject).to_owned(), level)));
         }
         Ok(Self { versions, levels, used })
     }
@@ -127,10 +124,15 @@ async fn add_references(registry: &RegistryClient, versions: &mut Vec<SchemaVers
     Ok(())
 }
 
-/// Returns a version that has an id in the default context. A registry may also find the id in another context.
+/// Returns a version that has an id in the default context.
 async fn holder_of(registry: &RegistryClient, id: i32) -> Result<Option<SchemaVersion>, ToolError> {
-    let found = if_exists(registry.with_id(id, "").await)?;
-    Ok(found.filter(|version| split(&version.subject).0.is_empty()))
+    in_default_context(registry.with_id(id, "").await)
+}
+
+/// Keeps a version that was found by its id only if it is in the default context. A registry may also find the id in
+/// another context.
+fn in_default_context(found: Result<SchemaVersion, ToolError>) -> Result<Option<SchemaVersion>, ToolError> {
+    Ok(if_exists(found)?.filter(|version| split(&version.subject).0.is_empty()))
 }
 
 /// Returns the subjects for the keys and for the values of a topic.

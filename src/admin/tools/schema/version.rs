@@ -1,11 +1,12 @@
 //! The versions of a subject, and `ottla schema get`.
 
+use std::collections::BTreeSet;
+
 use decoding::subject::{escaped, referred};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, json};
-use sorting::Order as _;
 
-use super::client::{RegistryClient, if_exists};
+use super::client::{Each, RegistryClient, if_exists, only};
 use crate::error::ToolError;
 use crate::printable::printable_json;
 use crate::report::Report;
@@ -75,6 +76,9 @@ pub struct VersionKey {
     version: i32,
 }
 
+/// The numbers of a subject's versions that are not deleted, and of those that are soft-deleted, each in ascending order.
+pub type Numbers = (Vec<i32>, Vec<i32>);
+
 fn avro() -> String {
     "AVRO".to_owned()
 }
@@ -91,6 +95,12 @@ pub fn number(text: &str) -> Result<i32, &'static str> {
 /// Returns the path of a subject in the API.
 pub fn path(subject: &str) -> String {
     format!("/subjects/{}", escaped(subject))
+}
+
+/// Returns the target of a request for a version, even a soft-deleted one; by default the latest that is not deleted.
+pub fn version_path(subject: &str, number: Option<i32>) -> String {
+    let version = number.map_or("latest".to_owned(), |number| format!("{number}?deleted=true"));
+    format!("{}/versions/{version}", path(subject))
 }
 
 impl SchemaVersion {
@@ -141,26 +151,73 @@ impl RegistryClient {
     /// # Errors
     /// The version does not exist, or the request fails.
     pub async fn version(&self, subject: &str, number: Option<i32>) -> Result<SchemaVersion, ToolError> {
-        let version = number.map_or("latest".to_owned(), |number| format!("{number}?deleted=true"));
-        self.get(&format!("{}/versions/{version}", path(subject))).await
+        self.get(&version_path(subject, number)).await
     }
 
-    /// Returns the numbers of the versions that are not deleted, and of those that are soft-deleted.
-    pub(super) async fn numbers(&self, subject: &str) -> Result<(Vec<i32>, Vec<i32>), ToolError> {
-        let mut all: Vec<i32> = self.get(&format!("{}/versions?deleted=true", path(subject))).await?;
-        all.order();
-        let live = if_exists(self.get(&format!("{}/versions", path(subject))).await)?;
-        let live: std::collections::BTreeSet<i32> = live.unwrap_or_default();
-        Ok(all.into_iter().partition(|number| live.contains(number)))
+    pub(super) async fn numbers(&self, subject: &str) -> Result<Numbers, ToolError> {
+        only(self.numbers_of(&[subject]).await?)
+    }
+
+    pub(super) async fn numbers_of(&self, subjects: &[&str]) -> Result<Each<Numbers>, ToolError> {
+        let mut targets = Vec::new();
+        for subject in subjects {
+            targets.push(format!("{}/versions?deleted=true", path(subject)));
+            targets.push(format!("{}/versions", path(subject)));
+        }
+        let mut lists = self.get_all::<BTreeSet<i32>>(targets).await?.into_iter();
+        let mut results = Vec::new();
+        while let (Some(all), Some(live)) = (lists.next(), lists.next()) {
+            results.push(all.and_then(|all| {
+                let live = if_exists(live)?.unwrap_or_default();
+                Ok(all.into_iter().partition(|number| live.contains(number)))
+            }));
+        }
+        Ok(results)
+    }
+
+    /// Returns all versions of each subject, the soft-deleted ones last. For an alias, these are the versions of the
+    /// subject behind it. A subject that does not exist has none.
+    pub(super) async fn histories(&self, subjects: &[&str]) -> Result<Vec<Vec<SchemaVersion>>, ToolError> {
+        let mut targets = Vec::new();
+        let mut places = Vec::new();
+        for (index, numbers) in self.numbers_of(subjects).await?.into_iter().enumerate() {
+            let (live, deleted) = if_exists(numbers)?.unwrap_or_default();
+            for (numbers, is_deleted) in [(live, false), (deleted, true)] {
+                for number in numbers {
+                    targets.push(version_path(subjects[index], Some(number)));
+                    places.push((index, is_deleted));
+                }
+            }
+        }
+        let mut histories = vec![Vec::new(); subjects.len()];
+        for ((index, is_deleted), version) in places.into_iter().zip(self.get_all(targets).await?) {
+            histories[index].push(SchemaVersion { is_deleted, ..version? });
+        }
+        Ok(histories)
     }
 
     /// Returns one of the versions with an id, in the context of `subject`.
     pub(super) async fn with_id(&self, id: i32, subject: &str) -> Result<SchemaVersion, ToolError> {
-        let context = if subject.is_empty() { String::new() } else { format!("&subject={}", escaped(subject)) };
-        let all: Vec<VersionKey> = self.get(&format!("/schemas/ids/{id}/versions?deleted=true{context}")).await?;
-        let unused = || ToolError::kafka(model::ErrorCode::ResourceNotFound, format!("no subject has the id {id}"));
-        let first = all.first().ok_or_else(unused)?;
-        self.version(&first.subject, Some(first.version)).await
+        only(self.with_ids(&[(id, subject)]).await?)
+    }
+
+    /// Works like [`Self::with_id`] for many ids.
+    pub(super) async fn with_ids(&self, ids: &[(i32, &str)]) -> Result<Each<SchemaVersion>, ToolError> {
+        let mut targets = Vec::new();
+        for (id, subject) in ids {
+            let context = if subject.is_empty() { String::new() } else { format!("&subject={}", escaped(subject)) };
+            targets.push(format!("/schemas/ids/{id}/versions?deleted=true{context}"));
+        }
+        let mut firsts = Vec::new();
+        for ((id, _), all) in ids.iter().zip(self.get_all::<Vec<VersionKey>>(targets).await?) {
+            firsts.push(all.and_then(|all| match all.first() {
+                Some(first) => Ok(version_path(&first.subject, Some(first.version))),
+                None => {
+                    Err(ToolError::kafka(model::ErrorCode::ResourceNotFound, format!("no subject has the id {id}")))
+                }
+            }));
+        }
+        self.get_next(firsts).await
     }
 }
 

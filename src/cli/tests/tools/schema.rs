@@ -1,7 +1,7 @@
 //! `ottla schema`, and records with the schemas of the cluster's own registry.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
 
 use broker::Running;
 use serde_json::{Value, json};
@@ -17,6 +17,30 @@ struct Node {
     address: String,
     registry: String,
     dir: tempfile::TempDir,
+}
+
+fn http(registry: &str, request: &str, body: &str) -> Value {
+    let (mut stream, mut response) = (TcpStream::connect(registry).unwrap(), String::new());
+    write!(stream, "{request} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
+    stream.read_to_string(&mut response).unwrap();
+    serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap()
+}
+
+/// Starts a registry that gives the answers of `respond` to GET requests, and returns its URL.
+fn other_registry(mut respond: impl FnMut(&str) -> Value + Send + 'static) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let serve = move || {
+        for mut stream in listener.incoming().flatten() {
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
+            let body = respond(head[0].trim_end_matches(" HTTP/1.1"));
+            let status = body["error_code"].as_u64().map_or("200".to_owned(), |code| code.to_string());
+            write!(stream, "HTTP/1.1 {} \r\nConnection: close\r\n\r\n{body}", &status[..3]).unwrap();
+        }
+    };
+    host::task::spawn_thread("registry", serve).unwrap();
+    url
 }
 
 impl Node {
@@ -37,10 +61,7 @@ impl Node {
     }
 
     fn http(&self, request: &str, body: &str) -> Value {
-        let (mut stream, mut response) = (TcpStream::connect(&self.registry).unwrap(), String::new());
-        write!(stream, "{request} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
-        stream.read_to_string(&mut response).unwrap();
-        serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap()
+        http(&self.registry, request, body)
     }
 
     fn register_orders(&self, context: &str) {
@@ -203,4 +224,71 @@ async fn an_import_makes_an_equal_registry_and_restores_the_modes() {
     assert_eq!(target.run("schema export", ""), file);
     source.running.stop().await.unwrap();
     target.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_export_and_a_list_do_not_depend_on_how_a_registry_lists_its_schemas() {
+    let node = Node::start().await;
+    node.http("PUT /config", r#"{"compatibility": "NONE"}"#);
+    for subject in [":.c:a", "a", "b", "c", "d", "hidden", "z"] {
+        for kind in ["int", "long", "string"] {
+            node.http(
+                &format!("POST /subjects/{subject}/versions"),
+                &json!({"schema": json!(kind).to_string()}).to_string(),
+            );
+        }
+    }
+    node.http("DELETE /subjects/a/versions/3", "");
+    node.http("DELETE /subjects/b", "");
+    node.http("PUT /config/hidden", r#"{"alias": "c"}"#);
+    let outputs = |option: &str| {
+        ["export", "list --json", "list --deleted :."]
+            .map(|it| ottla(&node.address, &format!("schema {it}{option}"), ""))
+    };
+    let expected = outputs("");
+    assert!(expected[0].2.contains("which its alias c hides"), "{expected:?}");
+    assert_eq!(expected[0].1.matches("\"is_deleted\": true").count(), 4);
+
+    let registry = node.registry.clone();
+    let without_the_route = other_registry(move |request| match request.starts_with("GET /schemas?") {
+        true => json!({"error_code": 404}),
+        false => http(&registry, request, ""),
+    });
+    assert_eq!(outputs(&format!(" --schema-registry {without_the_route}")), expected);
+
+    // This one cuts the list short, does not mark deleted versions in it, and has a rate limit.
+    let (registry, mut is_first) = (node.registry.clone(), true);
+    let older = other_registry(move |request| {
+        if std::mem::take(&mut is_first) {
+            return json!({"error_code": 429});
+        }
+        // Only the alias and the last listed subject should need requests of their own.
+        assert!(!request.starts_with("GET /subjects/d/"), "{request}");
+        let mut answer = http(&registry, request, "");
+        if let (true, Some(page)) = (request.starts_with("GET /schemas?"), answer.as_array_mut()) {
+            page.truncate(4);
+            for version in page {
+                version.as_object_mut().unwrap().remove("deleted");
+            }
+        }
+        answer
+    });
+    assert_eq!(outputs(&format!(" --schema-registry {older}")), expected);
+
+    // A permanent delete between two pages moves all later versions forward.
+    let registry = node.registry.clone();
+    let changing = other_registry(move |request| {
+        if request.contains("offset=6") {
+            http(&registry, "DELETE /subjects/a/versions/3?permanent=true", "");
+        }
+        let mut answer = http(&registry, request, "");
+        if let (true, Some(page)) = (request.starts_with("GET /schemas?"), answer.as_array_mut()) {
+            page.truncate(7);
+        }
+        answer
+    });
+    let during = ottla(&node.address, &format!("schema export --schema-registry {changing}"), "");
+    assert_ne!(during, expected[0]);
+    assert_eq!(during, ottla(&node.address, "schema export", ""));
+    node.running.stop().await.unwrap();
 }

@@ -19,7 +19,7 @@ use crate::settings::{JavaProperties, LoginOptions};
 /// Returns an agent that reads the stores for each connection, so that renewed files take effect at once.
 pub(super) fn agent(config: Config, options: LoginOptions, java: JavaProperties) -> Agent {
     let sockets = ().chain(ConnectProxyConnector::default()).chain(TcpConnector::default());
-    Agent::with_parts(config, sockets.chain(Encrypting { options, java }), HostResolver)
+    Agent::with_parts(config, sockets.chain(Encrypting { options, java }), HostResolver::default())
 }
 
 struct Encrypting {

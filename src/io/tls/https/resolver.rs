@@ -2,19 +2,40 @@
 
 use std::sync::mpsc;
 
+use host::clock::{Instant, monotonic};
+use host::sync::Mutex;
 use ureq::Error;
 use ureq::config::Config;
 use ureq::http::Uri;
 use ureq::unversioned::resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver};
 use ureq::unversioned::transport::NextTimeout;
 
+/// How long the result of a lookup is used. ureq looks the name up for each request, even if it reuses a connection.
+const MAX_AGE_MS: u64 = 1_000;
+
+#[derive(Debug, Default)]
+pub(super) struct HostResolver {
+    last: Mutex<Option<Lookup>>,
+}
+
 #[derive(Debug)]
-pub(super) struct HostResolver;
+struct Lookup {
+    name_and_port: (String, u16),
+    addresses: ResolvedSocketAddrs,
+    at: Instant,
+}
 
 impl Resolver for HostResolver {
     fn resolve(&self, uri: &Uri, _: &Config, timeout: NextTimeout) -> Result<ResolvedSocketAddrs, Error> {
-        let (name, port) =
+        let name_and_port =
             name_and_port(uri).ok_or_else(|| Error::BadUri("it needs a scheme and a host".to_owned()))?;
+        if let Some(last) = &*self.last.lock()
+            && last.name_and_port == name_and_port
+            && last.at.elapsed_ms() < MAX_AGE_MS
+        {
+            return Ok(last.addresses.clone());
+        }
+        let (name, port) = name_and_port.clone();
         // A lookup cannot be cancelled. It gets a thread of its own, which is left behind after the timeout.
         let (sender, receiver) = mpsc::sync_channel(1);
         host::task::spawn_thread("resolver", move || sender.send(host::net::resolve_blocking(&name, port)).is_ok())?;
@@ -25,6 +46,7 @@ impl Resolver for HostResolver {
                 break;
             }
         }
+        *self.last.lock() = Some(Lookup { name_and_port, addresses: addresses.clone(), at: monotonic() });
         Ok(addresses)
     }
 }

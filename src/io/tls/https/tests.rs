@@ -67,6 +67,21 @@ fn a_login_in_a_url_is_percent_decoded() {
     assert_eq!(split_login("https://host/a@b"), None);
 }
 
+#[test]
+fn requests_to_an_api_share_a_connection_and_only_a_get_is_redirected() {
+    let moved = "HTTP/1.1 302 Found\r\nlocation: /new\r\ncontent-length: 0\r\n\r\n";
+    let found = "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n{}";
+    let (port, server) = serve(1, move |mut stream| {
+        for (expected, response) in [("DELETE /api/old ", moved), ("GET /api/old ", moved), ("GET /new ", found)] {
+            assert!(answer(&mut stream, response).unwrap().starts_with(expected));
+        }
+    });
+    let api = RestApi::at(&format!("http://127.0.0.1:{port}/api/"));
+    assert_eq!(api.call("DELETE", "/old", None, TIMEOUT), Ok((302, Vec::new())));
+    assert_eq!(api.call("GET", "/old", None, TIMEOUT), Ok((200, b"{}".to_vec())));
+    server.join().unwrap();
+}
+
 #[tokio::test]
 async fn a_request_is_repeated_unless_that_is_useless() {
     let (busy, too_large) = (response("503 Busy", "later"), response("200 OK", &" ".repeat(MAX_BYTES as usize + 1)));

@@ -186,7 +186,10 @@ impl Job {
             (decided, lacking)
         };
         let is_large = self.share.lock().bytes() > MAX_POOLED_BYTES;
-        let decided = if is_large {
+        let decided = if self.request.reads_setting() {
+            // An export sends two of these for each subject, and each costs less than the switch to another thread.
+            Ok(decide())
+        } else if is_large {
             self.lane.run(decide).await
         } else {
             host::task::blocking(decide).await.map_err(|error| error.to_string())

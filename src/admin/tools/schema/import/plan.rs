@@ -12,7 +12,7 @@ use crate::error::ToolError;
 use crate::schema::client::{RegistryClient, if_exists};
 use crate::schema::export::ExportedSchemas;
 use crate::schema::settings::{DEFAULT_CONTEXT, GLOBAL_CONTEXT, Settings};
-use crate::schema::version::{SchemaVersion, path};
+use crate::schema::version::{SchemaVersion, path, version_path};
 
 #[derive(Default)]
 pub struct Plan<'a> {
@@ -56,14 +56,35 @@ impl<'a> Plan<'a> {
         registry: &RegistryClient,
         versions: &'a [SchemaVersion],
     ) -> Result<(), ToolError> {
+        let versions = in_order(versions)?;
+        let subjects = Vec::from_iter(versions.iter().map(|version| version.subject.as_str()).collect_set());
+        let mut numbers = BTreeMap::new();
+        for (subject, found) in subjects.iter().zip(registry.numbers_of(&subjects).await?) {
+            numbers.insert(*subject, if_exists(found)?.unwrap_or_default());
+        }
+        let is_new = |version: &SchemaVersion| {
+            let (live, deleted) = &numbers[version.subject.as_str()];
+            !live.contains(&version.version) && !deleted.contains(&version.version)
+        };
+        // Look a new version up by its id, and any other by its number.
+        let mut ids = Vec::new();
+        let mut targets = Vec::new();
+        for version in &versions {
+            if is_new(version) {
+                ids.push((version.id, split(&version.subject).0));
+            } else {
+                targets.push(version_path(&version.subject, Some(version.version)));
+            }
+        }
+        let mut by_id = registry.with_ids(&ids).await?.into_iter();
+        let mut by_number = registry.get_all::<SchemaVersion>(targets).await?.into_iter();
         let mut deletes = Vec::new();
-        for version in in_order(versions)? {
-            let (live, deleted) = if_exists(registry.numbers(&version.subject).await)?.unwrap_or_default();
-            let is_deleted = deleted.contains(&version.version);
-            let is_new = !is_deleted && !live.contains(&version.version);
+        for version in versions {
+            let is_deleted = numbers[version.subject.as_str()].1.contains(&version.version);
+            let is_new = is_new(version);
             let holder = match is_new {
-                true => if_exists(registry.with_id(version.id, split(&version.subject).0).await)?,
-                false => Some(registry.version(&version.subject, Some(version.version)).await?),
+                true => if_exists(by_id.next().transpose())?.flatten(),
+                false => by_number.next().transpose()?,
             };
             // A registry may also find the id in another context, which is no conflict.
             if let Some(holder) = holder.filter(|holder| split(&holder.subject).0 == split(&version.subject).0) {
@@ -84,22 +105,24 @@ impl<'a> Plan<'a> {
         let of_file = |scope: &str| file.settings.get(scope).cloned().unwrap_or_default();
         let mut modes = Vec::new();
         let subjects = file.versions.iter().map(|version| &version.subject);
-        for scope in subjects.chain(file.settings.keys()).collect_set() {
-            let (wanted, current) = (of_file(scope), registry.settings(scope).await?);
-            let Settings { mut config, mut mode } = wanted.beyond(&current);
+        let scopes = Vec::from_iter(subjects.chain(file.settings.keys()).map(String::as_str).collect_set());
+        let currents = scopes.iter().copied().zip(registry.settings(&scopes).await?).collect_map();
+        for (&scope, current) in &currents {
+            let wanted = of_file(scope);
+            let Settings { mut config, mut mode } = wanted.beyond(current);
             if scope == DEFAULT_CONTEXT && file.settings.contains_key(GLOBAL_CONTEXT) {
                 // The default context inherits its settings from the global context, and may have the wanted values
                 // only for that reason. If the import changes the global values, the default context would lose the
                 // wanted ones. So in that case, set them explicitly on the default context.
-                let changed = of_file(GLOBAL_CONTEXT).beyond(&registry.settings(GLOBAL_CONTEXT).await?);
+                let changed = of_file(GLOBAL_CONTEXT).beyond(&currents[GLOBAL_CONTEXT]);
                 config = config.or(changed.config.and(wanted.config));
                 mode = mode.or(changed.mode.and(wanted.mode.clone()));
             }
             // If an earlier import was killed, its subjects are still in the mode IMPORT.
             let is_left_over = current.mode.as_deref() == Some(IMPORT);
             let is_subject = !split(scope).1.is_empty();
-            if is_subject && (is_left_over || config.is_some() || self.final_modes.contains_key(scope.as_str())) {
-                self.final_modes.insert(scope, wanted.mode.or(current.mode.filter(|_| !is_left_over)));
+            if is_subject && (is_left_over || config.is_some() || self.final_modes.contains_key(scope)) {
+                self.final_modes.insert(scope, wanted.mode.or(current.mode.clone().filter(|_| !is_left_over)));
             }
             self.steps.extend(config.map(|config| Step::Config(scope, config)));
             modes.extend(mode.map(|mode| Step::Mode(scope, mode)));

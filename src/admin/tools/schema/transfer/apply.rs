@@ -83,7 +83,7 @@ impl Plan {
         let target = path(subject) + "/versions";
         let answer = if step.is_import {
             content["id"] = version.id.into();
-            let mode = registry.settings(subject).await?.mode;
+            let mode = registry.settings(&[subject]).await?.remove(0).mode;
             registry.set_mode(subject, Some("IMPORT")).await?;
             let answer = registry.post::<Value>(&(target + "?verbatim=true"), &content).await;
             registry.set_mode(subject, mode.as_deref()).await?;
