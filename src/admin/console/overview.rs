@@ -27,11 +27,18 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
 }
 
 async fn of_cluster(visit: &mut Visit<'_>) -> Result<Html, Failure> {
-    let topics = queries::topics(&mut visit.cluster).await?;
     let gaps = visit.cluster.missing().gaps();
     let mirrors = mirrors::notice(visit).await;
     let health = queries::health(&mut visit.cluster, MAX_DISK_USAGE).await;
     let is_complete = visit.cluster.missing().gaps() == gaps;
+    let (topics, partitions) = match &health {
+        Ok(health) => (health.topics.clone(), health.partitions),
+        Err(_) => {
+            let topics = queries::topics(&mut visit.cluster).await?;
+            let partitions = topics.iter().map(|topic| topic.partitions).sum();
+            (topics.into_iter().map(|topic| topic.name).collect(), partitions)
+        }
+    };
     let brokers = health.as_ref().map(|health| health.listed_brokers.as_slice()).unwrap_or_default();
     let running = brokers.iter().filter(|broker| !broker.is_fenced && !broker.is_unreachable).count();
     let size: Option<i64> = brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| broker.log_bytes).sum();
@@ -39,7 +46,7 @@ async fn of_cluster(visit: &mut Visit<'_>) -> Result<Html, Failure> {
     let figures = layout::figures(&[
         ("Brokers running", format::known(is_known.then_some(brokers.len()), |all| format!("{running} of {all}"))),
         ("Topics", format::count(topics.len())),
-        ("Partitions", format::count(topics.iter().map(|topic| topic.partitions).sum())),
+        ("Partitions", format::count(partitions)),
         ("On disk", format::known(size.filter(|_| is_known), format::bytes)),
     ]);
     let traffic = visit.traffic(TrafficScope::Totals).await;
@@ -48,7 +55,7 @@ async fn of_cluster(visit: &mut Visit<'_>) -> Result<Html, Failure> {
     let brokers =
         layout::card_with("Brokers", defaults, table(brokers, &traffic, &hot, visit.may(AclOperation::Alter)));
     let activity = visit.console.activity.lock();
-    let busiest = busiest(&activity, topics.iter().map(|topic| topic.name.as_str()));
+    let busiest = busiest(&activity, topics.iter().map(String::as_str));
     Ok(html! {
         (or_missing(health, |health| html! {
             @if !health.problems.is_empty() { div #verdict { (verdict(visit, &health.problems)) } }

@@ -65,7 +65,8 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let topic = &outline.topic;
     let extents = extents(visit, &outline).await;
     let readers = readers(visit, name).await;
-    let producers = activity::producers(queries::topic_producers(&mut visit.cluster, topic).await);
+    let producers = queries::topic_producers(&mut visit.cluster, std::slice::from_ref(topic)).await;
+    let producers = activity::producers(producers.map(|all| all.concat()));
     let shows_sizes = visit.may(AclOperation::Describe);
     let mut figures = vec![
         ("Records", format::known(extents.iter().map(Extent::records).sum(), format::number)),

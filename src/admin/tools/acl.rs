@@ -9,7 +9,7 @@ use client::protocol::string;
 use host::task::compiled_once;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
-use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
+use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest, DescribeAclsResponse};
 use model::acl::{Acl, AclFilter, AclOperation, AclPermissionType, PatternType, ResourceType, WILDCARD};
 use serde::Serialize;
 use sorting::Order as _;
@@ -145,9 +145,11 @@ fn list(acls: &[Acl]) -> Report {
 
 /// Returns the ACLs that match any of the filters, sorted.
 async fn read_all(cluster: &mut Cluster, filters: &[AclFilter]) -> Result<Vec<Acl>, ToolError> {
+    // A request has only one filter.
+    let requests = Vec::from_iter(filters.iter().map(description));
     let mut acls = Vec::new();
-    for filter in filters {
-        acls.extend(read(cluster, filter).await?);
+    for response in cluster.call_all(&requests).await? {
+        acls.extend(acls_in(response)?);
     }
     acls.order();
     acls.dedup();
@@ -156,15 +158,21 @@ async fn read_all(cluster: &mut Cluster, filters: &[AclFilter]) -> Result<Vec<Ac
 
 /// Returns the ACLs that match a filter.
 async fn read(cluster: &mut Cluster, filter: &AclFilter) -> Result<Vec<Acl>, ToolError> {
-    let request = DescribeAclsRequest::default()
+    acls_in(cluster.call(&description(filter)).await?)
+}
+
+fn description(filter: &AclFilter) -> DescribeAclsRequest {
+    DescribeAclsRequest::default()
         .with_resource_type_filter(filter.resource_type.code())
         .with_resource_name_filter(filter.resource_name.as_deref().map(string))
         .with_pattern_type_filter(filter.pattern_type.code())
         .with_principal_filter(filter.principal.as_deref().map(string))
         .with_host_filter(filter.host.as_deref().map(string))
         .with_operation(filter.operation.code())
-        .with_permission_type(filter.permission_type.code());
-    let response = cluster.call(&request).await?;
+        .with_permission_type(filter.permission_type.code())
+}
+
+fn acls_in(response: DescribeAclsResponse) -> Result<Vec<Acl>, ToolError> {
     error::check(response.error_code, response.error_message.as_deref())?;
     let mut acls = Vec::new();
     for resource in response.resources {
@@ -183,15 +191,25 @@ async fn read(cluster: &mut Cluster, filter: &AclFilter) -> Result<Vec<Acl>, Too
 
 async fn add(cluster: &mut Cluster, acls: &[Acl], is_dry_run: bool) -> Result<Report, ToolError> {
     let mut changes = Changes::new(is_dry_run);
+    let filter = AclFilter {
+        resource_type: ResourceType::Any,
+        resource_name: None,
+        pattern_type: PatternType::Any,
+        principal: None,
+        host: None,
+        operation: AclOperation::Any,
+        permission_type: AclPermissionType::Deny,
+    };
+    let denials = read(cluster, &filter).await;
     for acl in acls {
         changes.warn(reach::warning(acl, Syntax::Options));
-        changes.warn(overriding_denial(cluster, acl).await);
+        changes.warn(overriding_denial(denials.as_deref().unwrap_or_default(), acl));
     }
     if is_dry_run {
-        let right = crate::rights::alter_cluster(cluster).await;
+        // DescribeAcls fails as CreateAcls would if the cluster has no authorizer.
+        let right = crate::rights::alter_cluster(cluster).await.and(denials.map(drop));
         for acl in acls {
-            // DescribeAcls fails as CreateAcls would if the cluster has no authorizer.
-            let mut result = right.clone().and(read(cluster, &only(acl)).await.map(drop));
+            let mut result = right.clone();
             if result.is_ok() && acl.resource_name.is_empty() {
                 let reason = "the name or prefix is empty; for all names, use the literal name *";
                 result = Err(ToolError::kafka(model::ErrorCode::InvalidRequest, reason));
@@ -206,9 +224,8 @@ async fn add(cluster: &mut Cluster, acls: &[Acl], is_dry_run: bool) -> Result<Re
     Ok(changes.report("added"))
 }
 
-/// Returns a warning if an ALLOW cannot help, because a denial covers all that it allows. Returns none if the ACLs
-/// cannot be read.
-async fn overriding_denial(cluster: &mut Cluster, allow: &Acl) -> Option<String> {
+/// Returns a warning if an ALLOW cannot help, because a denial covers all that it allows.
+fn overriding_denial(denials: &[Acl], allow: &Acl) -> Option<String> {
     if allow.permission_type != AclPermissionType::Allow {
         return None;
     }
@@ -223,12 +240,12 @@ async fn overriding_denial(cluster: &mut Cluster, allow: &Acl) -> Option<String>
     let covers = |denial: &&Acl| {
         // The denial of one name leaves the other names of a prefix allowed.
         let is_one_name = denial.pattern_type == PatternType::Literal && denial.resource_name != WILDCARD;
-        (allow.pattern_type == PatternType::Literal || !is_one_name)
+        filter.matches(denial)
+            && (allow.pattern_type == PatternType::Literal || !is_one_name)
             && (denial.principal == allow.principal || denial.principal == "User:*")
             && (denial.host == allow.host || denial.host == WILDCARD)
             && (denial.operation == allow.operation || denial.operation == AclOperation::All)
     };
-    let denials = read(cluster, &filter).await.ok()?;
     let denial = describe(denials.iter().find(covers)?);
     Some(format!("acl {}: it has no effect until you remove the denial {denial}", describe(allow)))
 }

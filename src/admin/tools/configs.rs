@@ -16,15 +16,15 @@ use serde::Serialize;
 use sorting::{Collect as _, Order as _};
 
 use crate::changes::Changes;
-use crate::consequences::Forecast;
+use crate::consequences::{ConfigChanges, Forecast};
 use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
 use crate::patterns::TopicArguments;
 use crate::report::{Report, Table};
-pub use diff::{ComparedConfig, compared};
+pub use diff::{ComparedConfig, compared, compared_each};
 pub use resource::{
-    Configs, Resource, ResourceType, alter, alter_all, describe, describe_all, describe_each, describe_visible,
-    of_bootstrap_broker, values,
+    Configs, RESOURCES_PER_REQUEST, Resource, ResourceType, alter, alter_all, describe, describe_all, describe_each,
+    describe_visible, describe_with_synonyms, is_invisible, of_bootstrap_broker, values,
 };
 
 /// The commands of `ottla config`.
@@ -257,7 +257,7 @@ async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
     let mut described = Vec::new();
     for (resource, result) in resources.iter().zip(resource::describe_each(cluster, &resources, None).await?) {
         let mut configs = match result {
-            Err(error) if resource::is_invisible(&error) => Vec::new(),
+            Err(error) if is_invisible(&error) => Vec::new(),
             result => tolerate(cluster, resource, result)?.unwrap_or_default(),
         };
         configs.retain(|config| is_set_on(resource, config));
@@ -293,18 +293,35 @@ async fn change(
     is_forced: bool,
     is_dry_run: bool,
 ) -> Result<Report, ToolError> {
+    let mut results = Changes::new(is_dry_run);
+    if changes.is_empty() {
+        for resource in resources {
+            results.skip(resource.to_string(), "the file has no settings");
+        }
+        return Ok(results.report("changed"));
+    }
     let all = resources.iter().map(|resource| (resource.clone(), changes.to_vec())).collect();
     let mut forecast = Forecast::of_configs(cluster, &all).await;
-    let mut results = Changes::new(is_dry_run);
+    let mut outcomes = check_removals(cluster, resources, changes).await?;
+    // Validate a refused change too. If the cluster would not accept it, `--force` is the wrong advice.
+    let allowed = |resource: &Resource| if is_forced { Ok(()) } else { forecast.check(resource) };
+    let mut requests = BTreeMap::<(Option<i32>, bool), ConfigChanges>::new();
+    for (resource, _) in outcomes.iter().filter(|(_, outcome)| outcome.is_ok()) {
+        let only_validates = is_dry_run || allowed(resource).is_err();
+        requests.entry((resource.broker_id()?, only_validates)).or_default().push((resource.clone(), changes.to_vec()));
+    }
+    for ((_, only_validates), request) in requests {
+        for batch in request.chunks(RESOURCES_PER_REQUEST) {
+            let altered = alter_all(cluster, &batch.to_vec(), only_validates).await;
+            let altered = altered.unwrap_or_else(|error| vec![Err(error); batch.len()]);
+            for ((resource, _), result) in batch.iter().zip(altered) {
+                outcomes.insert(resource.clone(), result.and(allowed(resource)));
+            }
+        }
+    }
     let mut shows_forecast = false;
     for resource in resources {
-        if changes.is_empty() {
-            results.skip(resource.to_string(), "the file has no settings");
-            continue;
-        }
-        let allowed = if is_forced { Ok(()) } else { forecast.check(resource) };
-        // Validate a refused change too. If the cluster would not accept it, `--force` is the wrong advice.
-        let result = change_one(cluster, resource, changes, is_dry_run || allowed.is_err()).await.and(allowed);
+        let Some(result) = outcomes.remove(resource) else { continue };
         if Forecast::is_shown(&result, is_dry_run) {
             shows_forecast = true;
         } else if resource.kind == ResourceType::Topic {
@@ -323,28 +340,35 @@ async fn change(
     Ok(results.report("changed"))
 }
 
-/// Changes one resource. Removing a key that is not set is an error, as in `ConfigCommand`: the key may be misspelled,
-/// and the broker would silently ignore it.
-async fn change_one(
+/// Checks for each resource that the keys to remove are set, as `ConfigCommand` does. A key may be misspelled, and the
+/// broker would silently ignore it.
+async fn check_removals(
     cluster: &mut Cluster,
-    resource: &Resource,
+    resources: &[Resource],
     changes: &[(String, Option<String>)],
-    is_dry_run: bool,
-) -> Result<(), ToolError> {
+) -> Result<BTreeMap<Resource, Result<(), ToolError>>, ToolError> {
+    let for_all = |result: Result<(), ToolError>| resources.iter().map(|it| (it.clone(), result.clone())).collect_map();
     let removed: Vec<&str> = changes.iter().filter(|(_, value)| value.is_none()).map(|(key, _)| &**key).collect();
+    if removed.is_empty() {
+        return Ok(for_all(Ok(())));
+    }
     if let Some((key, _)) = removed.iter().find_map(|key| key.split_once('=')) {
-        return Err(ToolError::Usage(format!("{key}: to unset a key, give it without a value")));
+        return Ok(for_all(Err(ToolError::Usage(format!("{key}: to unset a key, give it without a value")))));
     }
-    if !removed.is_empty() {
-        let present = describe_all(cluster, std::slice::from_ref(resource), None).await?;
-        let is_set =
-            |key: &&&str| present.iter().flatten().any(|config| *config.name == ***key && is_set_on(resource, config));
-        let missing: Vec<&str> = removed.iter().filter(|key| !is_set(key)).copied().collect();
-        if !missing.is_empty() {
-            return Err(ToolError::Usage(format!("{} is not set", missing.join(", "))));
-        }
+    let mut outcomes = BTreeMap::new();
+    for (resource, present) in resources.iter().zip(describe_each(cluster, resources, None).await?) {
+        let outcome = present.and_then(|present| {
+            let is_set = |key: &str| present.iter().any(|config| *config.name == *key && is_set_on(resource, config));
+            let missing: Vec<&str> = removed.iter().copied().filter(|key| !is_set(key)).collect();
+            if missing.is_empty() {
+                Ok(())
+            } else {
+                Err(ToolError::Usage(format!("{} is not set", missing.join(", "))))
+            }
+        });
+        outcomes.insert(resource.clone(), outcome);
     }
-    alter(cluster, resource, changes, is_dry_run).await
+    Ok(outcomes)
 }
 
 /// Returns true if the value is set on the resource itself, rather than inherited.

@@ -1,6 +1,6 @@
 //! `ottla group` (`ConsumerGroupCommand`, `ShareGroupCommand`, `StreamsGroupCommand`, `GroupsCommand`).
 
-mod coordinators;
+pub mod coordinators;
 mod delete;
 pub mod describe;
 pub mod events;

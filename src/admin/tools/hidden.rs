@@ -42,8 +42,8 @@ impl HiddenTopics {
         mut names: BTreeSet<&str>,
         visible: &[PartitionState],
     ) -> Result<Self, ToolError> {
-        for partition in visible {
-            names.remove(partition.topic.as_str());
+        for partitions in visible.chunk_by(|a, b| a.topic == b.topic) {
+            names.remove(partitions[0].topic.as_str());
         }
         if names.is_empty() {
             return Ok(Self::default());

@@ -111,8 +111,9 @@ impl Run for Command {
 
 async fn refill(cluster: &mut Cluster, RefillArgs { name, topics, dry_run }: RefillArgs) -> Result<Report, ToolError> {
     let Target { name, topics } = orders::expand(cluster, Target { name, topics }).await?;
+    let protection = crate::rule::Protection::read(cluster).await;
     for topic in &topics {
-        crate::rule::check_deletion(cluster, topic).await?;
+        protection.check_deletion(topic)?;
     }
     orders::send(cluster, &Order::Refill { mirror: name, topics: topics.clone(), is_dry_run: dry_run }).await?;
     let mut changes = Changes::new(dry_run);

@@ -14,6 +14,7 @@ pub use crate::commands::{Confirmed, Running, confirm, run};
 pub use crate::configs::inherited::{Inherited, inherited as inherited_config};
 pub use crate::configs::{
     ComparedConfig, Resource, ResourceType as ConfigResourceType, alter as alter_configs, compared as compared_configs,
+    compared_each as compared_configs_of_each,
 };
 pub use crate::connect::connect;
 pub use crate::consume::filter::Filter;

@@ -294,30 +294,31 @@ pub async fn store(
     configs::alter(cluster, &defaults, &[(key, value)], is_dry_run).await
 }
 
-/// Fails if a rule protects a topic from deletion. Only reads the rules, and deletes nothing. Succeeds if the client
-/// may not read the rules.
-pub async fn check_deletion(cluster: &mut Cluster, topic: &str) -> Result<(), ToolError> {
-    check_protection(cluster, topic, TopicRule::protects, "deleted").await
-}
+/// The rules that may protect topics. There are none if the client may not read them.
+pub struct Protection(BTreeMap<String, TopicRule>);
 
-/// Works like [`check_deletion`], for trimming. This gives the rule's name, for which the response to DeleteRecords has
-/// no field.
-pub async fn check_trim(cluster: &mut Cluster, topic: &str) -> Result<(), ToolError> {
-    check_protection(cluster, topic, TopicRule::forbids_trimming, "trimmed").await
-}
+impl Protection {
+    pub async fn read(cluster: &mut Cluster) -> Self {
+        Self(visible(cluster).await.unwrap_or_default())
+    }
 
-async fn check_protection(
-    cluster: &mut Cluster,
-    topic: &str,
-    forbids: fn(&TopicRule, &str) -> bool,
-    verb: &str,
-) -> Result<(), ToolError> {
-    let Some((name, _)) = visible(cluster).await.unwrap_or_default().into_iter().find(|(_, rule)| forbids(rule, topic))
-    else {
-        return Ok(());
-    };
-    let message = format!("The rule {name} forbids this for the topic {topic}: it is protected, and cannot be {verb}.");
-    Err(ToolError::kafka(ErrorCode::PolicyViolation, message))
+    /// Fails if a rule protects a topic from deletion.
+    pub fn check_deletion(&self, topic: &str) -> Result<(), ToolError> {
+        self.check(topic, TopicRule::protects, "deleted")
+    }
+
+    /// Works like [`Self::check_deletion`], for trimming. This gives the rule's name, for which the response to
+    /// DeleteRecords has no field.
+    pub fn check_trim(&self, topic: &str) -> Result<(), ToolError> {
+        self.check(topic, TopicRule::forbids_trimming, "trimmed")
+    }
+
+    fn check(&self, topic: &str, forbids: fn(&TopicRule, &str) -> bool, verb: &str) -> Result<(), ToolError> {
+        let Some((name, _)) = self.0.iter().find(|(_, rule)| forbids(rule, topic)) else { return Ok(()) };
+        let message =
+            format!("The rule {name} forbids this for the topic {topic}: it is protected, and cannot be {verb}.");
+        Err(ToolError::kafka(ErrorCode::PolicyViolation, message))
+    }
 }
 
 /// Returns the rules whose text the broker shows; `None` if the client may not read them.

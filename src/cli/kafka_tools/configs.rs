@@ -145,14 +145,14 @@ impl Configs {
             None => super::topics::names(&mut cluster).await?,
         };
         let mut out = String::new();
-        for name in names {
+        let resources = Vec::from_iter(names.iter().map(|name| Resource { kind: resource_type, name: name.clone() }));
+        for (name, configs) in names.iter().zip(queries::compared_configs_of_each(&mut cluster, &resources).await?) {
             match (self.entity_default, self.all) {
                 (true, _) => line(&mut out, format_args!("Default configs for {kind}s in the cluster are:")),
                 (_, true) => line(&mut out, format_args!("All configs for {kind} {name} are:")),
                 _ => line(&mut out, format_args!("Dynamic configs for {kind} {name} are:")),
             }
-            let configs = queries::compared_configs(&mut cluster, &Resource { kind: resource_type, name }).await?;
-            for config in configs.iter().filter(|config| self.all || config.source == own_source) {
+            for config in configs?.iter().filter(|config| self.all || config.source == own_source) {
                 let entry = tools::printable(&format!("{}={}", config.key, config.value.as_deref().unwrap_or("null")));
                 line(&mut out, format_args!("  {entry} sensitive={}", config.is_sensitive));
             }

@@ -13,7 +13,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use model::ErrorCode;
 use sorting::Order as _;
-use tools::queries::{Cluster, Resource, ToolError, compared_configs};
+use tools::queries::{Cluster, ComparedConfig, Resource, ToolError, compared_configs_of_each};
 
 use super::{RETRY_INTERVAL, failure, line};
 use crate::args::Topics;
@@ -51,8 +51,10 @@ pub async fn run(mut cluster: Cluster, args: &Topics) -> Result<String> {
                 None if args.list => Ok(topics.iter().map(|topic| format!("{}\n", name(topic))).collect()),
                 None => {
                     let mut out = String::new();
-                    for topic in &topics {
-                        out += &describe(&mut cluster, topic, args).await?;
+                    let resources = Vec::from_iter(topics.iter().map(|topic| Resource::topic(name(topic))));
+                    let configs = compared_configs_of_each(&mut cluster, &resources).await?;
+                    for (topic, configs) in topics.iter().zip(configs) {
+                        out += &describe(topic, configs, args)?;
                     }
                     Ok(out)
                 }
@@ -143,10 +145,14 @@ fn is_selected(partition: &MetadataResponsePartition, min_isr: usize, args: &Top
         || args.at_min_isr_partitions && isr == min_isr
 }
 
-async fn describe(cluster: &mut Cluster, topic: &MetadataResponseTopic, args: &Topics) -> Result<String, ToolError> {
+fn describe(
+    topic: &MetadataResponseTopic,
+    configs: Result<Vec<ComparedConfig>, ToolError>,
+    args: &Topics,
+) -> Result<String, ToolError> {
     let name = name(topic);
     let needs_min_isr = args.under_min_isr_partitions || args.at_min_isr_partitions;
-    let configs = match compared_configs(cluster, &Resource::topic(name)).await {
+    let configs = match configs {
         Err(error) if error.is(ErrorCode::TopicAuthorizationFailed) && !needs_min_isr => Vec::new(),
         configs => configs?,
     };

@@ -221,11 +221,12 @@ async fn acls(cluster: &mut Cluster, file: &File, prune: &Prune) -> Result<Vec<P
     }
     let mut others = acl::all(cluster).await.map_err(|error| error.context("the ACLs"))?.collect_set();
     let mut steps = Vec::new();
+    let mut has_subnets = None;
     for (acl, place) in &file.acls {
         if !others.remove(acl) {
             file.check_entry(place)?;
             check_new(acl, place)?;
-            check_subnet(cluster, &acl.host, place).await?;
+            check_subnet(cluster, &acl.host, place, &mut has_subnets).await?;
             steps.push((Step::AddAcl(acl.clone()), Some(place.clone())));
         }
     }
@@ -239,15 +240,25 @@ async fn acls(cluster: &mut Cluster, file: &File, prune: &Prune) -> Result<Vec<P
 
 /// Validates an ACL's subnet before anything is sent. CreateAcls has no dry run. So without this check, the cluster
 /// could refuse a deny ACL for its invalid subnet, and still add the allow ACLs of the same request.
-async fn check_subnet(cluster: &mut Cluster, host: &str, place: &Place) -> Result<(), ToolError> {
+/// `has_subnets` remembers whether the cluster supports subnets.
+async fn check_subnet(
+    cluster: &mut Cluster,
+    host: &str,
+    place: &Place,
+    has_subnets: &mut Option<bool>,
+) -> Result<(), ToolError> {
     if !host.contains('/') {
         return Ok(());
     }
     if let Err(reason) = host.parse::<Subnet>() {
         return place.refuse(format!("host {host:?} is no subnet: {reason}"));
     }
-    let levels = features::finalized(cluster).await?;
-    if !levels.get("metadata.version").is_some_and(|level| MetadataVersion(*level).has_subnet_acls()) {
+    if has_subnets.is_none() {
+        let levels = features::finalized(cluster).await?;
+        *has_subnets =
+            Some(levels.get("metadata.version").is_some_and(|level| MetadataVersion(*level).has_subnet_acls()));
+    }
+    if *has_subnets == Some(false) {
         return place.refuse("a subnet as host needs metadata.version 4.4-IV1");
     }
     Ok(())

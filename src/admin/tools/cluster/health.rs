@@ -80,6 +80,9 @@ pub struct Health {
     /// The registered brokers, sorted by their ids.
     #[serde(skip)]
     pub listed_brokers: Vec<ListedBroker>,
+    /// The names of the topics that the client may see.
+    #[serde(skip)]
+    pub topics: Vec<String>,
     /// The number of partitions that are being reassigned.
     #[serde(skip)]
     pub reassigning: usize,
@@ -200,6 +203,7 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
         dropped,
         repairs,
         listed_brokers,
+        topics: partitions.chunk_by(|a, b| a.topic == b.topic).map(|it| it[0].topic.clone()).collect(),
         reassigning: partitions.iter().filter(|partition| partition.is_reassigning()).count(),
     })
 }

@@ -8,7 +8,7 @@ use kafka_protocol::messages::describe_configs_response::DescribeConfigsResource
 use serde::Serialize;
 use sorting::{Collect as _, Order as _};
 
-use super::{DEFAULT_CONFIG, Resource, ResourceType, describe_all, source, text};
+use super::{DEFAULT_CONFIG, Resource, ResourceType, describe_all, describe_with_synonyms, source, text};
 use crate::error::ToolError;
 use crate::report::{Report, Table};
 
@@ -54,7 +54,22 @@ pub struct ComparedConfig {
 /// # Errors
 /// The resource does not exist, or the client may not describe it.
 pub async fn compared(cluster: &mut Cluster, resource: &Resource) -> Result<Vec<ComparedConfig>, ToolError> {
-    let described = describe_all(cluster, std::slice::from_ref(resource), None).await?;
+    compared_each(cluster, std::slice::from_ref(resource)).await?.remove(0)
+}
+
+/// Works like [`compared`] for many resources, and returns the result for each.
+///
+/// # Errors
+/// The bootstrap broker does not respond.
+pub async fn compared_each(
+    cluster: &mut Cluster,
+    resources: &[Resource],
+) -> Result<Vec<Result<Vec<ComparedConfig>, ToolError>>, ToolError> {
+    let all = resources.iter().zip(describe_with_synonyms(cluster, resources, None).await?);
+    Ok(all.map(|(resource, described)| Ok(with_defaults(resource, described?))).collect())
+}
+
+fn with_defaults(resource: &Resource, described: Vec<DescribeConfigsResourceResult>) -> Vec<ComparedConfig> {
     let config = |config: DescribeConfigsResourceResult| ComparedConfig {
         key: config.name.to_string(),
         value: value(&config),
@@ -64,9 +79,9 @@ pub async fn compared(cluster: &mut Cluster, resource: &Resource) -> Result<Vec<
         is_read_only: config.read_only,
         is_sensitive: config.is_sensitive,
     };
-    let mut configs: Vec<ComparedConfig> = described.into_iter().flatten().map(config).collect();
+    let mut configs: Vec<ComparedConfig> = described.into_iter().map(config).collect();
     configs.order_by(|a, b| a.key.cmp(&b.key));
-    Ok(configs)
+    configs
 }
 
 type Values = BTreeMap<String, Option<String>>;
@@ -75,8 +90,7 @@ pub async fn diff(cluster: &mut Cluster, resources: &[Resource]) -> Result<Repor
     cluster.accept_partial_results();
     let (names, left, right) = match resources {
         [resource] => {
-            let described = describe_all(cluster, resources, None).await?;
-            let configs = described.into_iter().flatten();
+            let configs = describe_with_synonyms(cluster, resources, None).await?.remove(0)?.into_iter();
             let changed: Vec<_> = configs.filter(|config| config.config_source != DEFAULT_CONFIG).collect();
             (
                 [resource.to_string(), "default".to_owned()],

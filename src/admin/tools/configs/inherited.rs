@@ -4,7 +4,7 @@ use client::cluster::Cluster;
 use config::{ConfigSource, Scope};
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsSynonym;
 
-use super::{Resource, ResourceType, describe_all, source};
+use super::{Resource, ResourceType, describe_with_synonyms, source};
 use crate::error::ToolError;
 
 /// A value that a resource inherits.
@@ -74,8 +74,8 @@ async fn synonyms(
     resource: &Resource,
     key: &str,
 ) -> Result<Vec<DescribeConfigsSynonym>, ToolError> {
-    let described = describe_all(cluster, std::slice::from_ref(resource), Some(&[key])).await?;
-    Ok(described.into_iter().flatten().flat_map(|config| config.synonyms).collect())
+    let described = describe_with_synonyms(cluster, std::slice::from_ref(resource), Some(&[key])).await?.remove(0)?;
+    Ok(described.into_iter().flat_map(|config| config.synonyms).collect())
 }
 
 fn first_except(all: Vec<DescribeConfigsSynonym>, key: &str, own: ConfigSource) -> Option<DescribeConfigsSynonym> {

@@ -5,8 +5,9 @@ use std::fmt;
 
 use client::cluster::Cluster;
 use client::protocol::string;
+use host::task::compiled_once;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use kafka_protocol::messages::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsResult};
+use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
 use model::ErrorCode;
@@ -15,11 +16,14 @@ use sorting::Collect as _;
 use crate::consequences::ConfigChanges;
 use crate::error::{self, ToolError};
 
-/// The maximum number of resources per DescribeConfigs request.
-const RESOURCES_PER_REQUEST: usize = 500;
+/// The maximum number of resources in one request that reads or changes configurations.
+pub const RESOURCES_PER_REQUEST: usize = 500;
 
 /// Values by key.
 pub type Configs = BTreeMap<String, String>;
+
+/// The configurations of a resource, or its error.
+type Described = Result<Vec<DescribeConfigsResourceResult>, ToolError>;
 
 /// The type of a resource (`ConfigResource.Type`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,7 +71,7 @@ impl Resource {
     }
 
     /// Returns the broker that must handle requests for this resource; `None` if any broker can.
-    fn broker_id(&self) -> Result<Option<i32>, ToolError> {
+    pub(super) fn broker_id(&self) -> Result<Option<i32>, ToolError> {
         match self.kind {
             ResourceType::Broker | ResourceType::BrokerLogger if !self.name.is_empty() => {
                 let invalid = |_| ToolError::Usage(format!("{} is not the id of a broker", self.name));
@@ -92,7 +96,7 @@ impl fmt::Display for Resource {
     }
 }
 
-/// Returns the configurations of each resource, with sources and synonyms. Returns only `keys`, if given.
+/// Returns the configurations of each resource, with their sources. Returns only `keys`, if given.
 ///
 /// # Errors
 /// A resource does not exist, or the client may not describe it.
@@ -131,16 +135,40 @@ pub async fn describe_each(
     cluster: &mut Cluster,
     resources: &[Resource],
     keys: Option<&[&str]>,
-) -> Result<Vec<Result<Vec<DescribeConfigsResourceResult>, ToolError>>, ToolError> {
+) -> Result<Vec<Described>, ToolError> {
+    read(cluster, resources, keys, false).await
+}
+
+/// Works like [`describe_each`], and also returns the synonyms of each key. They make the response much larger.
+///
+/// # Errors
+/// The bootstrap broker does not respond.
+pub async fn describe_with_synonyms(
+    cluster: &mut Cluster,
+    resources: &[Resource],
+    keys: Option<&[&str]>,
+) -> Result<Vec<Described>, ToolError> {
+    read(cluster, resources, keys, true).await
+}
+
+#[compiled_once]
+async fn read(
+    cluster: &mut Cluster,
+    resources: &[Resource],
+    keys: Option<&[&str]>,
+    with_synonyms: bool,
+) -> Result<Vec<Described>, ToolError> {
+    let keys = keys.map(|keys| Vec::from_iter(keys.iter().map(|key| string(key))));
     let mut by_broker = BTreeMap::<Option<i32>, Vec<DescribeConfigsResource>>::new();
     for resource in resources {
         let requested = DescribeConfigsResource::default()
             .with_resource_type(resource.kind as i8)
             .with_resource_name(string(&resource.name))
-            .with_configuration_keys(keys.map(|keys| keys.iter().map(|key| string(key)).collect()));
+            .with_configuration_keys(keys.clone());
         by_broker.entry(resource.broker_id()?).or_default().push(requested);
     }
-    let request = |resources| DescribeConfigsRequest::default().with_resources(resources).with_include_synonyms(true);
+    let request =
+        |resources| DescribeConfigsRequest::default().with_resources(resources).with_include_synonyms(with_synonyms);
     let (mut results, mut errors) = (Vec::new(), BTreeMap::new());
     for batch in by_broker.remove(&None).unwrap_or_default().chunks(RESOURCES_PER_REQUEST) {
         results.extend(cluster.call(&request(batch.to_vec())).await?.results);
@@ -152,17 +180,23 @@ pub async fn describe_each(
             Err(error) => drop(errors.insert(id, ToolError::from(error))),
         }
     }
-    let results: BTreeMap<(i8, &str), &DescribeConfigsResult> =
-        results.iter().map(|result| ((result.resource_type, &*result.resource_name), result)).collect_map();
-    let configs = |resource: &Resource| {
-        if let Some(error) = resource.broker_id()?.and_then(|id| errors.get(&id)) {
-            return Err(error.clone());
-        }
-        let result = results.get(&(resource.kind as i8, resource.name.as_str()));
-        let result = result.ok_or_else(|| ToolError::Connection(format!("the response lacks {resource}")))?;
-        error::check(result.error_code, result.error_message.as_deref()).map(|()| result.configs.clone())
-    };
-    Ok(resources.iter().map(configs).collect())
+    let mut results =
+        results.into_iter().map(|it| ((it.resource_type, it.resource_name.to_string()), it)).collect_map();
+    let mut all: Vec<Described> = Vec::with_capacity(resources.len());
+    for resource in resources {
+        let described = if let Some(result) = results.remove(&(resource.kind as i8, resource.name.clone())) {
+            error::check(result.error_code, result.error_message.as_deref()).map(|()| result.configs)
+        } else if let Some(error) = resource.broker_id()?.and_then(|id| errors.get(&id)) {
+            Err(error.clone())
+        } else if let Some(first) = resources[..all.len()].iter().position(|earlier| earlier == resource) {
+            // The resource is named twice.
+            all[first].clone()
+        } else {
+            Err(ToolError::Connection(format!("the response lacks {resource}")))
+        };
+        all.push(described);
+    }
+    Ok(all)
 }
 
 /// Returns the configuration values of each resource, omitting null and secret values.
@@ -178,10 +212,10 @@ pub async fn describe(
     Ok(described.into_iter().map(values).collect())
 }
 
-/// Returns a setting of the bootstrap broker; `None` if the client may not see it, or the broker does not respond.
+/// Returns a setting of the bootstrap broker, with its synonyms; `None` if the client may not see it, or the broker does not respond.
 pub async fn of_bootstrap_broker(cluster: &mut Cluster, key: &str) -> Option<DescribeConfigsResourceResult> {
     let broker = Resource::broker(cluster.bootstrap_id().await.ok()??);
-    describe_all(cluster, &[broker], Some(&[key])).await.ok()?.pop()?.pop()
+    describe_with_synonyms(cluster, &[broker], Some(&[key])).await.ok()?.pop()?.ok()?.pop()
 }
 
 /// Returns the values by key, omitting null and secret values.

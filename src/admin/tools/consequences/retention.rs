@@ -149,7 +149,8 @@ impl Broker {
     /// topic are not enough, because they lack `log.retention.hours`, and are those of a single broker.
     async fn read_all(cluster: &mut Cluster, changes: &Changes<'_>) -> Result<Vec<Self>, ToolError> {
         let resources = Vec::from_iter(cluster.broker_ids().await?.into_iter().map(Resource::broker));
-        let described = configs::describe_each(cluster, &resources, Some(&Vec::from_iter(default_keys()))).await?;
+        let described =
+            configs::describe_with_synonyms(cluster, &resources, Some(&Vec::from_iter(default_keys()))).await?;
         let mut brokers = Vec::new();
         let mut failure = ToolError::Connection("no broker is known".to_owned());
         for (resource, described) in resources.iter().zip(described) {

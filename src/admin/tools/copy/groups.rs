@@ -6,7 +6,9 @@ use client::cluster::Cluster;
 use client::consumer::offsets;
 use model::acl::AclOperation;
 use model::{ErrorCode, TopicPartition};
+use sorting::Collect as _;
 
+use super::delivery::Job;
 use super::ledger::Ledger;
 use super::manifest::GroupOffsets;
 use super::target::Target;
@@ -65,19 +67,14 @@ pub async fn read(
     {
         warnings.push("groups may be missing: without Describe on the cluster, a login sees only some".to_owned());
     }
-    for name in BTreeSet::from_iter(&args.group) {
-        groups.extend(list::find(cluster, name).await?);
+    if !args.group.is_empty() {
+        for found in list::find_all(cluster, &args.group).await?.into_values() {
+            groups.extend(found?);
+        }
     }
-    // Ask each coordinator once for all its groups, because a cluster may have thousands.
-    let committing = Vec::from_iter(groups.iter().filter(|group| !group.is_share()));
-    let mut committed = crate::group::offsets::committed(cluster, &committing).await;
     let mut all = Vec::new();
     let mut denied = Vec::new();
-    for group in groups {
-        let offsets = match committed.remove(&group.name) {
-            Some(offsets) => offsets.map_err(ToolError::from),
-            None => offsets_of(cluster, &group).await,
-        };
+    for (group, offsets) in with_offsets(cluster, groups).await {
         match offsets {
             Ok(offsets) => all.push((group, offsets)),
             Err(error) if args.all_groups && error.is(ErrorCode::GroupAuthorizationFailed) => denied.push(group.name),
@@ -92,11 +89,22 @@ pub async fn read(
     Ok(all)
 }
 
-async fn offsets_of(cluster: &mut Cluster, group: &ListedGroup) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
-    if group.is_share() {
-        return share::start_offsets(cluster, group).await;
+/// Reads the offsets of groups. Asks each coordinator once for all its groups, because a cluster may have thousands.
+async fn with_offsets(
+    cluster: &mut Cluster,
+    groups: Vec<ListedGroup>,
+) -> Vec<(ListedGroup, Result<BTreeMap<TopicPartition, i64>, ToolError>)> {
+    let committing = Vec::from_iter(groups.iter().filter(|group| !group.is_share()));
+    let mut committed = crate::group::offsets::committed(cluster, &committing).await;
+    let mut all = Vec::new();
+    for group in groups {
+        let offsets = match committed.remove(&group.name) {
+            Some(offsets) => offsets.map_err(ToolError::from),
+            None => share::start_offsets(cluster, &group).await,
+        };
+        all.push((group, offsets));
     }
-    Ok(offsets::committed(cluster, &group.name).await?)
+    all
 }
 
 /// Returns the groups that have offsets in `partitions`, which all belong to one topic.
@@ -112,16 +120,39 @@ pub fn in_partitions(all: &[Committed], partitions: &BTreeSet<TopicPartition>) -
     groups
 }
 
-/// Checks that the offsets of a group can be set in the target, and that the group would skip no record there.
-pub async fn check(cluster: &mut Cluster, group: &GroupOffsets, target: &Target) -> Result<(), ToolError> {
+/// Checks that the offsets of all jobs' groups can be set, and that no group would skip records in a target.
+pub async fn check(cluster: &mut Cluster, jobs: &[Job]) -> Result<(), ToolError> {
+    let names = jobs.iter().flat_map(|job| &job.outline.groups).map(|group| group.name.clone()).collect_set();
+    if names.is_empty() {
+        return Ok(());
+    }
+    let mut existing = Vec::new();
+    for found in list::find_all(cluster, &Vec::from_iter(names)).await?.into_values() {
+        let Some(found) = found? else { continue };
+        found.require_empty()?;
+        rights::on_group(&found, AclOperation::Read)?;
+        existing.push(found);
+    }
+    let mut by_name = BTreeMap::new();
+    for (found, offsets) in with_offsets(cluster, existing).await {
+        by_name.insert(found.name.clone(), (found, offsets?));
+    }
+    for Job { outline, target, .. } in jobs {
+        for group in &outline.groups {
+            if let Some(existing) = by_name.get(&group.name) {
+                check_existing(group, existing, target)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Checks a group that the target's cluster has already.
+fn check_existing(group: &GroupOffsets, (found, committed): &Committed, target: &Target) -> Result<(), ToolError> {
     let name = &group.name;
-    let Some(found) = list::find(cluster, name).await? else { return Ok(()) };
-    found.require_empty()?;
     if found.is_share() != group.is_share {
         return Err(ToolError::Usage(format!("group {name} is a {} group in the target only", found.r#type)));
     }
-    rights::on_group(&found, AclOperation::Read)?;
-    let committed = offsets_of(cluster, &found).await?;
     for (index, _) in &group.offsets {
         let partition = TopicPartition::new(target.name.as_str(), *index);
         let Some(existing) = target.offsets.get(index) else { continue };

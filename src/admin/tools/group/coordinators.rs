@@ -1,4 +1,5 @@
-//! Asks about many groups at once, with one request to each coordinator.
+//! Asks about many groups at once, with one request to each coordinator. A transactional id can take the place of a
+//! group.
 
 use std::collections::BTreeMap;
 
@@ -14,25 +15,29 @@ use super::list::ListedGroup;
 pub type ByGroup<T> = BTreeMap<String, Result<T, ClientError>>;
 
 /// The node id of the coordinator of each group.
-pub struct Coordinators(ByGroup<i32>);
+pub struct Coordinators {
+    kind: CoordinatorType,
+    ids: ByGroup<i32>,
+}
 
 impl Coordinators {
     /// Takes the coordinators that have listed the groups.
     pub fn of<'a>(groups: impl IntoIterator<Item = &'a ListedGroup>) -> Self {
-        Self(groups.into_iter().map(|group| (group.name.clone(), Ok(group.coordinator))).collect_map())
+        let ids = groups.into_iter().map(|group| (group.name.clone(), Ok(group.coordinator))).collect_map();
+        Self { kind: CoordinatorType::Group, ids }
     }
 
     /// Looks up the coordinators of groups, which need not exist.
     ///
     /// # Errors
     /// No broker responds.
-    pub async fn find(cluster: &mut Cluster, names: &[String]) -> Result<Self, ClientError> {
-        Ok(Self(cluster.coordinators(CoordinatorType::Group, names).await?))
+    pub async fn find(cluster: &mut Cluster, kind: CoordinatorType, names: &[String]) -> Result<Self, ClientError> {
+        Ok(Self { kind, ids: cluster.coordinators(kind, names).await? })
     }
 
     /// Returns the coordinator of a group, if it is known.
     pub fn id(&self, group: &str) -> Option<i32> {
-        self.0.get(group)?.as_ref().ok().copied()
+        self.ids.get(group)?.as_ref().ok().copied()
     }
 
     /// Sends each coordinator a request for its groups, and returns a result for every group. Retries while a
@@ -46,12 +51,12 @@ impl Coordinators {
     ) -> ByGroup<T> {
         let retries = cluster.patience.start_retries();
         let mut results = ByGroup::new();
-        let mut pending = Vec::from_iter(self.0.keys().cloned());
+        let mut pending = Vec::from_iter(self.ids.keys().cloned());
         let mut is_last_round = false;
         while !pending.is_empty() {
             let mut by_coordinator = BTreeMap::<i32, Vec<String>>::new();
             for name in pending {
-                match &self.0[&name] {
+                match &self.ids[&name] {
                     Ok(id) => by_coordinator.entry(*id).or_default().push(name),
                     Err(error) => drop(results.insert(name, Err(error.clone()))),
                 }
@@ -95,8 +100,8 @@ impl Coordinators {
     async fn find_again(&mut self, cluster: &mut Cluster, mut failures: Failures, is_last_round: bool) -> Vec<String> {
         let names = Vec::from_iter(failures.groups.iter().map(|(name, _)| name.clone()));
         // If the lookup fails, the groups keep their last errors.
-        let Ok(found) = Self::find(cluster, &names).await else { return Vec::new() };
-        self.0.extend(found.0);
+        let Ok(found) = Self::find(cluster, self.kind, &names).await else { return Vec::new() };
+        self.ids.extend(found.ids);
         if is_last_round {
             for (id, error) in &failures.unreachable {
                 cluster.patience.give_up_on(*id, error);
@@ -121,7 +126,7 @@ struct Failures {
 /// # Errors
 /// The result is an error, or there is none.
 pub fn take<T>(results: &mut ByGroup<T>, group: &str) -> Result<T, ClientError> {
-    let lacks = || Err(ClientError::Connection(format!("the response lacks group {group}")));
+    let lacks = || Err(ClientError::Connection(format!("the response lacks {group}")));
     results.remove(group).unwrap_or_else(lacks)
 }
 

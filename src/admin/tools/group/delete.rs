@@ -61,7 +61,8 @@ pub async fn delete(cluster: &mut Cluster, args: &DeleteArgs) -> Result<Report, 
         let entries = |response: DeleteGroupsResponse| {
             response.results.iter().map(|it| (it.group_id.to_string(), check(it.error_code, None))).collect_map()
         };
-        for (name, result) in Coordinators::find(cluster, &args.groups).await?.call(cluster, request, entries).await {
+        let mut coordinators = Coordinators::find(cluster, CoordinatorType::Group, &args.groups).await?;
+        for (name, result) in coordinators.call(cluster, request, entries).await {
             results.insert(name, result.map_err(ToolError::from));
         }
     }

@@ -152,7 +152,7 @@ pub async fn find_all(cluster: &mut Cluster, names: &[String]) -> Result<ByGroup
         return Ok(names.iter().map(|name| (name.clone(), Ok(None))).collect_map());
     }
     // ListGroups does not tell whether a broker coordinates a group. Only a request that names the group does.
-    let mut coordinators = Coordinators::find(cluster, names).await?;
+    let mut coordinators = Coordinators::find(cluster, CoordinatorType::Group, names).await?;
     let request = |names: &[String]| {
         DescribeGroupsRequest::default().with_groups(ids(names)).with_include_authorized_operations(true)
     };

@@ -22,6 +22,7 @@ use super::plan::Move;
 use super::state::{self, PartitionState};
 use crate::configs::{self, Configs, Resource};
 use crate::connect::command_line;
+use crate::consequences::ConfigChanges;
 use crate::error::ToolError;
 use crate::report::note;
 use crate::rights;
@@ -73,10 +74,8 @@ pub async fn check_rights(cluster: &mut Cluster, moves: &[Move]) -> Result<(), T
         return Ok(());
     }
     rights::on_cluster(cluster, AclOperation::AlterConfigs).await?;
-    for topic in topics {
-        rights::on_topic(cluster, topic, AclOperation::AlterConfigs).await?;
-    }
-    Ok(())
+    let topics = Vec::from_iter(topics.into_iter().map(str::to_owned));
+    rights::on_topics(cluster, &topics, AclOperation::AlterConfigs).await?.into_values().collect()
 }
 
 /// Throttles the moves in `plan` to `rate` bytes per second on each broker. Also throttles the moves that are already
@@ -101,12 +100,15 @@ pub async fn set(
         marked.extend(rates.is_empty().then_some(id));
         previous.0.insert(id, rates);
     }
+    let mut extensions = ConfigChanges::new();
     for (topic, entries) in replicas(&plan) {
         let current = |key: &str| lists.get(topic).and_then(|lists| lists.get(key)).map_or("", String::as_str);
         let change =
             |(key, entries): (&str, Vec<String>)| (key.to_owned(), Some(extended(current(key), &marked, entries)));
-        let changes: Vec<_> = REPLICAS.into_iter().zip(entries).map(change).collect();
-        configs::alter(cluster, &Resource::topic(topic), &changes, false).await?;
+        extensions.push((Resource::topic(topic), REPLICAS.into_iter().zip(entries).map(change).collect()));
+    }
+    for result in alter_topics(cluster, &extensions).await? {
+        result?;
     }
     let changes = RATES.map(|key| (key.to_owned(), Some(rate.to_string())));
     for id in involved {
@@ -129,13 +131,12 @@ pub async fn change(cluster: &mut Cluster, moving: &[Move], rate: u64) -> Result
     }
     result?;
     // Unthrottle the topics that have finished moving. They would go on using up the throttle.
-    let lists = lists(cluster).await?;
+    let mut lists = lists(cluster).await?;
     let marked = marked_brokers(&lists);
-    let topics = moving.iter().map(|it| &it.topic).collect_set();
-    for (topic, lists) in lists.iter().filter(|(topic, _)| !topics.contains(topic)) {
-        rewrite_marked(cluster, topic, lists, |list| Some(extended(list, &marked, Vec::new()))).await?;
+    for planned in moving {
+        lists.remove(&planned.topic);
     }
-    Ok(())
+    rewrite_marked(cluster, &lists, |list| Some(extended(list, &marked, Vec::new()))).await
 }
 
 /// Removes the throttles that moves have set, and restores the rates in `previous`.
@@ -156,29 +157,39 @@ pub async fn remove(cluster: &mut Cluster, previous: &PreviousRates) -> Result<(
         let changes = RATES.map(|key| (key.to_owned(), previous.0.get(&id).and_then(|rates| rates.get(key)).cloned()));
         configs::alter(cluster, &Resource::broker(id), &changes, false).await?;
     }
-    for (topic, lists) in &lists {
-        let restored = |list: &str| Some(joined(foreign(list))).filter(|list| !list.is_empty());
-        rewrite_marked(cluster, topic, lists, restored).await?;
+    rewrite_marked(cluster, &lists, |list| Some(joined(foreign(list))).filter(|list| !list.is_empty())).await
+}
+
+/// Changes those of the topics' lists that have marks. A topic may have been deleted.
+async fn rewrite_marked(
+    cluster: &mut Cluster,
+    lists: &BTreeMap<String, Configs>,
+    rewrite: impl Fn(&str) -> Option<String>,
+) -> Result<(), ToolError> {
+    let mut all = ConfigChanges::new();
+    for (topic, lists) in lists {
+        let marked = lists.iter().filter(|(_, list)| marks(list).next().is_some());
+        let changes: Vec<_> = marked.map(|(key, list)| (key.clone(), rewrite(list))).collect();
+        if !changes.is_empty() {
+            all.push((Resource::topic(topic), changes));
+        }
+    }
+    for result in alter_topics(cluster, &all).await? {
+        match result {
+            Err(error) if error.is(ErrorCode::UnknownTopicOrPartition) => {}
+            result => result?,
+        }
     }
     Ok(())
 }
 
-/// Changes those of a topic's lists that have marks. The topic may have been deleted.
-async fn rewrite_marked(
-    cluster: &mut Cluster,
-    topic: &str,
-    lists: &Configs,
-    rewrite: impl Fn(&str) -> Option<String>,
-) -> Result<(), ToolError> {
-    let marked = lists.iter().filter(|(_, list)| marks(list).next().is_some());
-    let changes: Vec<_> = marked.map(|(key, list)| (key.clone(), rewrite(list))).collect();
-    if changes.is_empty() {
-        return Ok(());
+/// Changes the configurations of topics, and returns the result for each.
+async fn alter_topics(cluster: &mut Cluster, changes: &ConfigChanges) -> Result<Vec<Result<(), ToolError>>, ToolError> {
+    let mut results = Vec::new();
+    for batch in changes.chunks(configs::RESOURCES_PER_REQUEST) {
+        results.extend(configs::alter_all(cluster, &batch.to_vec(), false).await?);
     }
-    match configs::alter(cluster, &Resource::topic(topic), &changes, false).await {
-        Err(error) if error.is(ErrorCode::UnknownTopicOrPartition) => Ok(()),
-        result => result,
-    }
+    Ok(results)
 }
 
 /// Returns the partitions that are throttled on their leaders, whichever tool has throttled them. A partition that has

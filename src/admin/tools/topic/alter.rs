@@ -205,11 +205,12 @@ pub async fn delete_all(cluster: &mut Cluster, topics: &[String], is_dry_run: bo
     let mut outcomes = Outcomes::new();
     if is_dry_run {
         let enabled = check_deletion_enabled(cluster).await;
-        for topic in topics {
-            let right = rights::on_topic(cluster, topic, AclOperation::Delete).await;
-            let unused = check_not_of_registry(cluster, topic).await;
-            let unprotected = rule::check_deletion(cluster, topic).await;
-            outcomes.insert(topic.clone(), enabled.clone().and(right).and(unused).and(unprotected));
+        let rights = rights::on_topics(cluster, topics, AclOperation::Delete).await?;
+        let protection = rule::Protection::read(cluster).await;
+        for (topic, right) in rights {
+            let unused = check_not_of_registry(cluster, &topic).await;
+            let unprotected = protection.check_deletion(&topic);
+            outcomes.insert(topic, enabled.clone().and(right).and(unused).and(unprotected));
         }
         return Ok(outcomes);
     }

@@ -105,8 +105,11 @@ pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Repo
     for (topic, retention) in described.iter_mut().zip(retentions) {
         topic.retention = retention;
     }
-    for topic in described.iter_mut().filter(|_| args.producers) {
-        topic.producers = producers::producers(cluster, topic).await?;
+    if args.producers {
+        let producers = producers::producers(cluster, &described).await?;
+        for (topic, producers) in described.iter_mut().zip(producers) {
+            topic.producers = producers;
+        }
     }
     let text = described.iter().map(text).collect::<Vec<_>>().join("\n");
     Ok(Report::new(text, &DescribedTopics { topics: described }))

@@ -36,16 +36,20 @@ pub struct TopicProducer {
     pub last_write_ms: i64,
 }
 
-/// Returns the clients that write to a topic, the busiest first. Apache Kafka brokers report none.
+/// Returns the clients that write to each topic, the busiest first. Apache Kafka brokers report none.
 ///
 /// # Errors
-/// The caller is not authorized to read the topic.
+/// The caller is not authorized to read a topic.
 #[compiled_once]
-pub async fn producers(cluster: &mut Cluster, topic: &DescribedTopic) -> Result<Vec<TopicProducer>, ToolError> {
+pub async fn producers(cluster: &mut Cluster, topics: &[DescribedTopic]) -> Result<Vec<Vec<TopicProducer>>, ToolError> {
     // Ask each leader about just one partition: its response covers all partitions of the topic on that broker.
-    let leaders = topic.partitions.iter().filter_map(|it| Some((it.leader?, it.partition)));
-    let partitions = leaders.collect_map().into_values();
-    let partitions = partitions.map(|partition| TopicPartition::new(topic.name.as_str(), partition));
+    let mut partitions = Vec::new();
+    for topic in topics {
+        let leaders = topic.partitions.iter().filter_map(|it| Some((it.leader?, it.partition)));
+        for partition in leaders.collect_map().into_values() {
+            partitions.push(TopicPartition::new(topic.name.as_str(), partition));
+        }
+    }
     let request = |topics: BTreeMap<TopicName, Vec<i32>>| {
         let topic = |(name, partitions): (TopicName, _)| {
             TopicRequest::default().with_name(topic_name(&name)).with_partition_indexes(partitions)
@@ -57,18 +61,23 @@ pub async fn producers(cluster: &mut Cluster, topic: &DescribedTopic) -> Result<
     let mut failures = leaders::failures(&results);
     failures.retain(|(_, error)| error.is_transient());
     cluster.missing().add_partitions("the clients that write to the leader", true, failures);
-    let mut clients = BTreeMap::<[String; 3], TopicProducer>::new();
-    for result in results.into_values() {
+    let mut by_topic = BTreeMap::<TopicName, BTreeMap<[String; 3], TopicProducer>>::new();
+    for (partition, result) in results {
+        let clients = by_topic.entry(partition.topic).or_default();
         match result {
-            Ok(reported) => reported.into_iter().for_each(|producer| add(&mut clients, producer)),
+            Ok(reported) => reported.into_iter().for_each(|producer| add(clients, producer)),
             // Skip a partition whose leader is unavailable at the moment.
             Err(error) if error.is_transient() => {}
             Err(error) => return Err(error.into()),
         }
     }
-    let mut clients: Vec<TopicProducer> = clients.into_values().collect();
-    clients.order_by(|a, b| b.bytes_per_second.total_cmp(&a.bytes_per_second));
-    Ok(clients)
+    let mut all = Vec::new();
+    for topic in topics {
+        let mut clients = Vec::from_iter(by_topic.remove(topic.name.as_str()).unwrap_or_default().into_values());
+        clients.order_by(|a, b| b.bytes_per_second.total_cmp(&a.bytes_per_second));
+        all.push(clients);
+    }
+    Ok(all)
 }
 
 fn results(response: DescribeProducersResponse) -> Vec<(TopicPartition, i16, Vec<own_fields::TopicProducer>)> {

@@ -14,9 +14,10 @@ use model::{ErrorCode, TopicName, TopicPartition};
 use serde::Deserialize;
 use sorting::Collect as _;
 
+use super::alter::Outcomes;
 use crate::changes::Changes;
 use crate::completion;
-use crate::configs::{self, Resource};
+use crate::configs::{self, Configs, Resource};
 use crate::consequences::Forecast;
 use crate::error::ToolError;
 use crate::previewed::Values;
@@ -26,6 +27,7 @@ use crate::{rights, rule};
 
 /// In a DeleteRecords request, this offset stands for the high watermark.
 const HIGH_WATERMARK: i64 = -1;
+const POLICY: &str = "cleanup.policy";
 
 /// The options of `ottla topic trim`.
 #[derive(Debug, clap::Args)]
@@ -116,16 +118,21 @@ async fn delete(
         results.collect()
     };
     let results = leaders::call_leaders(cluster, offsets.keys().cloned(), build_request, parse_response).await?;
-    let mut explained = BTreeMap::new();
-    for (partition, result) in results {
-        let mut result = result.map_err(ToolError::from);
-        // The response has no field for the name of a rule, so look the rule up.
-        if result.as_ref().is_err_and(|error| error.is(ErrorCode::PolicyViolation)) {
-            result = rule::check_trim(cluster, &partition.topic).await.and(result);
+    let mut results = results.into_iter().map(|(partition, it)| (partition, it.map_err(ToolError::from))).collect_map();
+    // The response has no field for the name of a rule, so look the rule up.
+    let is_forbidden =
+        |result: &Result<(), ToolError>| result.as_ref().is_err_and(|it| it.is(ErrorCode::PolicyViolation));
+    if results.values().any(is_forbidden) {
+        let protection = rule::Protection::read(cluster).await;
+        for (partition, result) in &mut results {
+            if is_forbidden(result)
+                && let Err(error) = protection.check_trim(&partition.topic)
+            {
+                *result = Err(error);
+            }
         }
-        explained.insert(partition, result);
     }
-    Ok(explained)
+    Ok(results)
 }
 
 /// Returns what DeleteRecords would answer for each partition. In `offsets`, replaces [`HIGH_WATERMARK`] with the offset
@@ -134,10 +141,8 @@ async fn check(
     cluster: &mut Cluster,
     offsets: &mut BTreeMap<TopicPartition, i64>,
 ) -> Result<BTreeMap<TopicPartition, Result<(), ToolError>>, ToolError> {
-    let mut topics = BTreeMap::new();
-    for topic in leaders::by_topic(offsets.keys()).into_keys() {
-        topics.insert(topic.clone(), check_topic(cluster, &topic).await);
-    }
+    let names = Vec::from_iter(leaders::by_topic(offsets.keys()).keys().map(ToString::to_string));
+    let topics = check_topics(cluster, &names).await?;
     let ends = leaders::list_offsets(cluster, &leaders::at(offsets.keys(), LATEST), false).await?;
     for (partition, offset) in offsets.iter_mut() {
         if let (HIGH_WATERMARK, Some(Ok(end))) = (*offset, ends.get(partition)) {
@@ -145,7 +150,7 @@ async fn check(
         }
     }
     let check = |partition: &TopicPartition, end: Result<i64, ClientError>| {
-        topics.get(&partition.topic).cloned().transpose()?;
+        topics.get(&*partition.topic).cloned().transpose()?;
         let (offset, end) = (offsets.get(partition).copied().unwrap_or_default(), end?);
         match (HIGH_WATERMARK..=end).contains(&offset) {
             true => Ok(()),
@@ -155,19 +160,33 @@ async fn check(
     Ok(ends.into_iter().map(|(partition, end)| (partition.clone(), check(&partition, end))).collect_map())
 }
 
-async fn check_topic(cluster: &mut Cluster, topic: &TopicName) -> Result<(), ToolError> {
-    rights::on_topic(cluster, topic, AclOperation::Delete).await?;
-    if super::is_internal(topic) {
-        return Err(ToolError::kafka(ErrorCode::InvalidTopicException, "internal topics cannot be trimmed"));
+async fn check_topics(cluster: &mut Cluster, topics: &[String]) -> Result<Outcomes, ToolError> {
+    let mut outcomes = rights::on_topics(cluster, topics, AclOperation::Delete).await?;
+    let protection = rule::Protection::read(cluster).await;
+    let resources = Vec::from_iter(topics.iter().map(|topic| Resource::topic(topic)));
+    let described = configs::describe_each(cluster, &resources, Some(&[POLICY])).await?;
+    for (topic, described) in topics.iter().zip(described) {
+        let Some(outcome @ Ok(())) = outcomes.get_mut(topic) else { continue };
+        *outcome = if super::is_internal(topic) {
+            Err(ToolError::kafka(ErrorCode::InvalidTopicException, "internal topics cannot be trimmed"))
+        } else {
+            protection.check_trim(topic).and(check_policy(described.map(configs::values)))
+        };
     }
-    rule::check_trim(cluster, topic).await?;
-    let described = configs::describe_visible(cluster, &[Resource::topic(topic)], Some(&["cleanup.policy"])).await?;
+    Ok(outcomes)
+}
+
+/// Fails if a topic is only compacted. Passes if the client may not see the topic's configuration.
+fn check_policy(described: Result<Configs, ToolError>) -> Result<(), ToolError> {
+    let policy = match described {
+        Err(error) if configs::is_invisible(&error) => return Ok(()),
+        described => described?.remove(POLICY).unwrap_or_default(),
+    };
     // An empty cleanup policy also allows trimming (KIP-1161).
-    let forbids = |policy: &str| policy.contains("compact") && !policy.contains("delete");
-    match described.iter().flatten().any(|config| config.value.as_deref().is_some_and(forbids)) {
-        true => Err(ToolError::kafka(ErrorCode::PolicyViolation, "cleanup.policy does not include delete")),
-        false => Ok(()),
+    if policy.contains("compact") && !policy.contains("delete") {
+        return Err(ToolError::kafka(ErrorCode::PolicyViolation, "cleanup.policy does not include delete"));
     }
+    Ok(())
 }
 
 fn read(file: &Path) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {

@@ -12,7 +12,8 @@ use model::TopicPartition;
 use serde::Serialize;
 use sorting::{Collect as _, Order as _};
 
-use crate::error::{self, ToolError};
+use crate::error::ToolError;
+use crate::group::coordinators::{ByGroup, Coordinators, take};
 use crate::options::is_selected;
 use crate::report::{Report, Table};
 use crate::time::{format_datetime, parse_duration};
@@ -127,8 +128,9 @@ pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Repo
     let titles =
         ["TRANSACTIONAL ID", "COORDINATOR", "PRODUCER ID", "EPOCH", "STATE", "TIMEOUT MS", "START", "PARTITIONS"];
     let mut table = Table::new(titles);
+    let mut described = describe_ids(cluster, &args.ids).await?;
     for id in &args.ids {
-        let transaction = describe_id(cluster, id).await;
+        let Some(transaction) = described.remove(id) else { continue };
         let Some(transaction) = cluster.tolerate(format!("transactional id {id}"), transaction)? else { continue };
         let listed = transaction.listed.clone();
         table.row([
@@ -147,42 +149,51 @@ pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Repo
 }
 
 pub async fn describe_id(cluster: &mut Cluster, id: &str) -> Result<DescribedTransaction, ToolError> {
-    let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![TransactionalId(string(id))]);
-    let kind = CoordinatorType::Transaction;
-    let code = |response: &DescribeTransactionsResponse| {
-        response.transaction_states.first().map_or(0, |state| state.error_code)
-    };
-    let response = cluster.call_coordinator(kind, id, &request, code).await?;
-    let described = response.transaction_states.into_iter().next().unwrap_or_default();
-    error::check(described.error_code, Some(&format!("transactional id {id}")))?;
-    let partitions = described.topics.iter().flat_map(|topic| {
-        let partition = |partition: &i32| TopicPartition::new(topic.topic.as_str(), *partition).to_string();
-        topic.partitions.iter().map(partition)
-    });
-    Ok(DescribedTransaction {
-        listed: ListedTransaction {
-            transactional_id: id.to_owned(),
-            coordinator: cluster.coordinator(kind, id).await?,
-            producer_id: described.producer_id.0,
-            state: described.transaction_state.to_string(),
-        },
-        producer_epoch: described.producer_epoch,
-        timeout_ms: described.transaction_timeout_ms,
-        start_ms: Some(described.transaction_start_time_ms).filter(|start| *start >= 0),
-        partitions: partitions.collect_set(),
-    })
+    Ok(take(&mut describe_ids(cluster, &[id.to_owned()]).await?, id)?)
 }
 
-/// Returns the partitions of a transaction that still need a marker; none if the transactional id does not exist.
+/// Returns the transaction of each transactional id, or the error for that id.
 ///
 /// # Errors
-/// The coordinator cannot be reached, or the client is not authorized to describe the transactional id.
-pub async fn open_partitions(cluster: &mut Cluster, id: &str) -> Result<BTreeSet<String>, ToolError> {
-    match describe_id(cluster, id).await {
-        Ok(transaction) => Ok(transaction.partitions),
-        Err(ToolError::Kafka { code, .. }) if code == model::ErrorCode::TransactionalIdNotFound.code() => {
-            Ok(BTreeSet::new())
+/// No broker responds.
+#[compiled_once]
+pub async fn describe_ids(cluster: &mut Cluster, ids: &[String]) -> Result<ByGroup<DescribedTransaction>, ToolError> {
+    let request = |ids: &[String]| {
+        let ids = ids.iter().map(|id| TransactionalId(string(id)));
+        DescribeTransactionsRequest::default().with_transactional_ids(ids.collect())
+    };
+    let mut coordinators = Coordinators::find(cluster, CoordinatorType::Transaction, ids).await?;
+    let mut described = coordinators.call(cluster, request, transactions_in).await;
+    for (id, transaction) in &mut described {
+        if let (Ok(transaction), Some(coordinator)) = (transaction, coordinators.id(id)) {
+            transaction.listed.coordinator = coordinator;
         }
-        Err(error) => Err(error),
     }
+    Ok(described)
+}
+
+fn transactions_in(response: DescribeTransactionsResponse) -> ByGroup<DescribedTransaction> {
+    let mut all = ByGroup::new();
+    for described in response.transaction_states {
+        let id = described.transactional_id.to_string();
+        let partitions = described.topics.iter().flat_map(|topic| {
+            let partition = |partition: &i32| TopicPartition::new(topic.topic.as_str(), *partition).to_string();
+            topic.partitions.iter().map(partition)
+        });
+        let transaction = DescribedTransaction {
+            listed: ListedTransaction {
+                transactional_id: id.clone(),
+                coordinator: -1,
+                producer_id: described.producer_id.0,
+                state: described.transaction_state.to_string(),
+            },
+            producer_epoch: described.producer_epoch,
+            timeout_ms: described.transaction_timeout_ms,
+            start_ms: Some(described.transaction_start_time_ms).filter(|start| *start >= 0),
+            partitions: partitions.collect_set(),
+        };
+        let checked = client::error::check(described.error_code, Some(&format!("transactional id {id}")));
+        all.insert(id, checked.map(|()| transaction));
+    }
+    all
 }

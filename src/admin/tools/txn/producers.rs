@@ -137,8 +137,11 @@ async fn describe(
 }
 
 fn flatten(cluster: &Cluster, mut results: Results<Vec<ProducerState>>) -> Result<Vec<Producer>, ToolError> {
-    // A topic may have been deleted after it was listed.
-    results.retain(|_, active| !active.as_ref().is_err_and(|error| error.is(ErrorCode::UnknownTopicOrPartition)));
+    // Skip the partitions without producers, and those of a topic that was deleted after it was listed.
+    results.retain(|_, active| match active {
+        Ok(active) => !active.is_empty(),
+        Err(error) => !error.is(ErrorCode::UnknownTopicOrPartition),
+    });
     let mut producers = Vec::new();
     for (partition, active) in leaders::tolerate(cluster, "the producers", results)? {
         producers.extend(active.into_iter().map(|producer| Producer {
@@ -176,10 +179,17 @@ pub async fn transactional_ids(
     let request = ListTransactionsRequest::default()
         .with_producer_id_filters(producer_ids.into_iter().map(Into::into).collect())
         .with_duration_filter(-1);
-    for transaction in list::transactions(cluster, &request).await? {
+    let listed = list::transactions(cluster, &request).await?;
+    let names = Vec::from_iter(listed.iter().map(|transaction| transaction.transactional_id.clone()));
+    let mut described = list::describe_ids(cluster, &names).await?;
+    for transaction in listed {
         let id = &transaction.transactional_id;
-        let partitions = list::open_partitions(cluster, id).await;
-        for partition in cluster.tolerate(format!("transactional id {id}"), partitions)?.unwrap_or_default() {
+        let found = match described.remove(id) {
+            Some(Err(error)) if error.is(ErrorCode::TransactionalIdNotFound) => continue,
+            Some(found) => cluster.tolerate(format!("transactional id {id}"), found)?,
+            None => continue,
+        };
+        for partition in found.map(|found| found.partitions).unwrap_or_default() {
             ids.insert((transaction.producer_id, partition), id.clone());
         }
     }

@@ -1,6 +1,6 @@
 //! `ottla group`: the lag, resets of running groups, and commands for many groups.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;
 
 use client::cluster::{Cluster, CoordinatorType};
@@ -103,50 +103,5 @@ async fn a_pattern_deletes_groups_unless_it_is_the_name_of_one() {
     shell.fails("ottla group delete b 'c*'", "no group matches c*");
     assert_eq!(shell.ok("ottla group delete a2 'a?' 2> notes"), "a2: deleted\na1: deleted\n");
     assert_eq!(shell.ok("ottla group list | cut -c1-2"), "GR\nb \n");
-    shell.running.stop().await.unwrap();
-}
-
-/// Returns the number of requests that a node has handled for clients.
-fn requests(metrics_address: &str) -> u64 {
-    let mut stream = std::net::TcpStream::connect(metrics_address).unwrap();
-    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();
-    let mut page = String::new();
-    stream.read_to_string(&mut page).unwrap();
-    let counters = page.lines().filter(|line| line.starts_with("kafka_network_requestmetrics_requests_total{"));
-    // A connection begins with ApiVersions. The others are the node's own requests to its controller.
-    let of_clients =
-        counters.filter(|line| !["\"ApiVersions", "\"Broker", "\"Fetch\""].iter().any(|it| line.contains(it)));
-    of_clients.map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_requests_do_not_grow_with_the_number_of_groups() {
-    let metrics_address = format!("127.0.0.1:{}", super::test_port::free_port());
-    let shell = Shell::start(&[("ottla.metrics.listener", &metrics_address)]).await;
-    shell.ok("echo x | ottla produce t");
-    let mut cluster = Cluster::open(vec![shell.address()], Default::default()).await.unwrap();
-    let offsets = [(model::TopicPartition::new("t", 0), 0)].into();
-    let mut counts = Vec::new();
-    for groups in [10, 100] {
-        for index in 1..=groups {
-            client::consumer::offsets::commit(&mut cluster, &format!("g{index}"), None, &offsets).await.unwrap();
-        }
-        let named = format!("g{{1..{groups}}}");
-        let count = |line: &str| {
-            let before = requests(&metrics_address);
-            assert!(shell.ok(&format!("ottla group {line}")).contains(&format!("g{groups}")), "{line}");
-            requests(&metrics_address) - before
-        };
-        counts.push([
-            count("describe --events"),
-            count(&format!("describe {named}")),
-            count("list --lag"),
-            count("list --topic t"),
-            count(&format!("delete {named} --dry-run")),
-            count("delete 'g*'"),
-        ]);
-    }
-    // Leave a little room, because a node counts a request only after it has sent the response.
-    assert!(counts[0].iter().zip(counts[1]).all(|(few, many)| *few > 0 && many <= few + 3), "{counts:?}");
     shell.running.stop().await.unwrap();
 }

@@ -34,6 +34,7 @@ mod records;
 mod recovery;
 mod registry;
 mod revoked;
+mod round_trips;
 mod routes;
 mod run;
 mod schema;
