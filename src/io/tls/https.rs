@@ -149,7 +149,8 @@ impl Endpoint {
 }
 
 /// A client for a REST API, which keeps its connections open for later requests. Clones share these connections. The
-/// system must trust the server's certificate. The proxy comes from `HTTPS_PROXY` and the related environment variables.
+/// system must trust the server's certificate. The proxy comes from `HTTPS_PROXY` and the related environment
+/// variables.
 #[derive(Clone)]
 pub struct RestApi {
     /// The URL may contain a password.

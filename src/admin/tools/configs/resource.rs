@@ -212,7 +212,8 @@ pub async fn describe(
     Ok(described.into_iter().map(values).collect())
 }
 
-/// Returns a setting of the bootstrap broker, with its synonyms; `None` if the client may not see it, or the broker does not respond.
+/// Returns a setting of the bootstrap broker, with its synonyms; `None` if the client may not see it, or the broker
+/// does not respond.
 pub async fn of_bootstrap_broker(cluster: &mut Cluster, key: &str) -> Option<DescribeConfigsResourceResult> {
     let broker = Resource::broker(cluster.bootstrap_id().await.ok()??);
     describe_with_synonyms(cluster, &[broker], Some(&[key])).await.ok()?.pop()?.ok()?.pop()

@@ -76,7 +76,7 @@ pub struct VersionKey {
     version: i32,
 }
 
-/// The numbers of a subject's versions that are not deleted, and of those that are soft-deleted, each in ascending order.
+/// The numbers of a subject's versions that are not deleted, and of those that are soft-deleted. Both are sorted.
 pub type Numbers = (Vec<i32>, Vec<i32>);
 
 fn avro() -> String {

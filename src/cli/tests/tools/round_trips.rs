@@ -10,9 +10,9 @@ use wire::own_fields::{self, RegistryAnswer, RegistryCall};
 use super::shell::Shell;
 use super::test_port::free_port;
 
-/// In these lines, `@` stands for the names of all items, and `%` for a pattern that matches them. Each item is a topic,
-/// a group, a transactional id and a subject. The number is that of the requests that can name only one item. Such
-/// requests overlap, except for the deletes of subjects.
+/// In these lines, `@` stands for the names of all items, and `%` for a pattern that matches them. Each item is a
+/// topic, a group, a transactional id and a subject. The number says how many requests each item needs for itself,
+/// because they can name only one. Such requests overlap.
 const COMMANDS: &[(&str, u64)] = &[
     ("topic list %", 0),
     ("topic describe @ --producers", 0),
