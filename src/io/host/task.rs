@@ -32,7 +32,7 @@ use std::pin::Pin;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-pub use background::{background, blocking};
+pub use background::{background, blocking, start_blocking};
 pub use condition::{wait_for, wait_for_until};
 pub use control_plane::{NodeRuntime, on_control_plane, on_data_plane};
 #[cfg(feature = "simulation")]

@@ -12,6 +12,7 @@ use crate::log::WriteBack;
 use crate::producer_budget::ProducerBudget;
 use crate::read_errors::ReadErrors;
 use crate::space::Volume;
+use crate::sync_queue::SyncQueue;
 
 /// A write that has lasted for this many milliseconds makes its disk count as slow.
 const SLOW_MS: i64 = 500;
@@ -23,6 +24,9 @@ pub const STALL_MS: i64 = 5_000;
 /// healthy disk needs 40 seconds for 10 GB. Even a sync of a few bytes waits behind that backlog, so the allowance
 /// cannot depend on the log's own size. Being patient costs little, because a lone leader has no successor anyway.
 const BACKLOG_MS: i64 = 55_000;
+/// How many logs of a disk are synced at once for writers that wait. If a sync takes 3 ms, as on a network volume, that
+/// allows 10,000 syncs a second. More threads gain nothing.
+const SYNCS: usize = 32;
 /// How many logs of a disk are synced at once as a precaution. The number is small to leave the disk to the writers.
 const PRECAUTIONS: usize = 2;
 
@@ -31,14 +35,14 @@ const PRECAUTIONS: usize = 2;
 pub struct Disk {
     /// Permits for writes. A task takes one before it changes a log.
     pub writes: Arc<Turns>,
-    /// Permits for syncs. A task takes one before it syncs a leader's log for `flush.messages`. These permits are
-    /// separate from those in `writes`, so that appends to other logs do not queue behind syncs.
-    pub syncs: Arc<Turns>,
-    /// Permits for the syncs that acks=all waits for while a leader is alone in its ISR.
-    pub lone_syncs: Arc<Turns>,
-    /// Permits for the syncs of such a leader that nothing waits for. Thousands of idle partitions may need one when a
-    /// broker dies, and writers must not queue behind them.
-    pub precautions: Arc<Turns>,
+    /// The syncs of leaders' logs for `flush.messages`. They need no permit from `writes`, so appends to other logs do
+    /// not queue behind them.
+    pub syncs: Arc<SyncQueue>,
+    /// The syncs that acks=all waits for while a leader is alone in its ISR.
+    pub lone_syncs: Arc<SyncQueue>,
+    /// The syncs of such a leader that nothing waits for. Thousands of idle partitions may need one when a broker dies,
+    /// and writers must not queue behind them.
+    pub precautions: Arc<SyncQueue>,
     /// Permits for reads. A task takes one before a read that may miss the page cache.
     pub reads: Arc<Turns>,
     /// The appended records that should go to the disk now.
@@ -73,9 +77,9 @@ impl Default for Disk {
         let write_back = WriteBack::default();
         Self {
             writes,
-            syncs: Turns::new(Turns::per_disk()),
-            lone_syncs: Turns::new(Turns::per_disk()),
-            precautions: Turns::new(PRECAUTIONS),
+            syncs: SyncQueue::new(SYNCS.max(Turns::per_disk())),
+            lone_syncs: SyncQueue::new(SYNCS.max(Turns::per_disk())),
+            precautions: SyncQueue::new(PRECAUTIONS),
             reads,
             write_back,
             volume: Arc::default(),

@@ -28,4 +28,5 @@ mod read_errors;
 pub mod remains;
 pub mod space;
 pub mod stats;
+pub mod sync_queue;
 pub mod verify;

@@ -39,6 +39,11 @@ where
     run_in(&BLOCKING, erased::call(call)).await.map(erased::restore)
 }
 
+/// As [`blocking`], for a call whose end nobody awaits.
+pub fn start_blocking(call: impl FnOnce() + Send + 'static) {
+    drop(run_in(&BLOCKING, erased::call(call)));
+}
+
 /// As [`blocking`], for a CPU-heavy call. It has a lower priority, so that requests get a processor first.
 pub async fn background<T, F>(call: F) -> Result<T, JoinError>
 where

@@ -1,47 +1,70 @@
 //! Runs the syncs of a leader that is alone in its ISR. [`Leader::next_sync`] decides when one is needed.
 //!
-//! Each sync is a task that covers all that has been appended when it gets its turn. Unlike the syncs of
-//! `flush.messages`, it does not hold the role. The first sync after a broker's death may have gigabytes to write, and
-//! a change of the role that waited for it would suspend the replica, and so stop the acks=1 writes too.
+//! Each sync covers all that has been appended when it leaves the disk's queue. Unlike the syncs of `flush.messages`,
+//! it does not hold the role. The first sync after a broker's death may have gigabytes to write, and a change of the
+//! role that waited for it would suspend the replica, and so stop the acks=1 writes too.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Weak};
 
 use model::{ErrorCode, Offset};
 use replication::leader::{Leader, LoneSync};
-use storage::log::StorageError;
+use storage::log::{Log, StorageError};
+use storage::sync_queue::{Next, QueuedSync, SyncQueue};
 
 use super::{Partition, Role, syncs};
+
+/// A lone leader's sync. The reference is weak, because the partition's log owns the queue.
+struct QueuedLoneSync {
+    partition: Weak<Partition>,
+    sync: LoneSync,
+    leader_term: u64,
+}
+
+impl QueuedSync for QueuedLoneSync {
+    fn run(&self) -> Next {
+        let Some(partition) = self.partition.upgrade() else { return Next::End };
+        let next = match partition.sync_alone(self.sync, self.leader_term) {
+            Ok(next) => next,
+            Err(error) => {
+                partition.syncs.fail(syncs::code_of(&error));
+                Next::End
+            }
+        };
+        partition.delayed_produces.wake();
+        next
+    }
+
+    fn fail(&self) {
+        if let Some(partition) = self.partition.upgrade() {
+            partition.syncs.fail(ErrorCode::KafkaStorageError);
+            partition.delayed_produces.wake();
+        }
+    }
+}
+
+fn queue_of(log: &Log, sync: LoneSync) -> &Arc<SyncQueue> {
+    match sync {
+        LoneSync::Awaited => &log.disk().lone_syncs,
+        LoneSync::Precaution => &log.disk().precautions,
+    }
+}
 
 impl Partition {
     /// Starts the sync that `leader` needs, if it needs one. Call this after each event that `leader` has handled.
     pub(super) fn start_lone_sync(self: &Arc<Self>, leader: &mut Leader, leader_term: u64) {
         if let Some(sync) = leader.next_sync() {
-            drop(host::task::spawn(self.clone().run_lone_sync(sync, leader_term)));
+            self.queue_lone_sync(sync, leader_term);
         }
     }
 
-    async fn run_lone_sync(self: Arc<Self>, sync: LoneSync, leader_term: u64) {
-        let disk = self.log().disk().clone();
-        let turn = match sync {
-            LoneSync::Awaited => disk.lone_syncs.take().await,
-            LoneSync::Precaution => disk.precautions.take().await,
-        };
-        let this = self.clone();
-        let synced = host::task::blocking(move || {
-            let _turn = turn;
-            this.sync_alone(sync, leader_term)
-        });
-        match synced.await {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => self.syncs.fail(syncs::code_of(&error)),
-            Err(_) => self.syncs.fail(ErrorCode::KafkaStorageError),
-        }
-        self.delayed_produces.wake();
+    fn queue_lone_sync(self: &Arc<Self>, sync: LoneSync, leader_term: u64) {
+        let queued = QueuedLoneSync { partition: Arc::downgrade(self), sync, leader_term };
+        queue_of(&self.log(), sync).push(Box::new(queued));
     }
 
     /// Syncs the log, and tells the leader state. A failed sync is not reported to it, so no other sync follows.
-    fn sync_alone(self: &Arc<Self>, sync: LoneSync, leader_term: u64) -> Result<(), StorageError> {
+    fn sync_alone(self: &Arc<Self>, sync: LoneSync, leader_term: u64) -> Result<Next, StorageError> {
         let flushed_log = self.log();
         let flushed = flushed_log.flush(flushed_log.end_offset());
 
@@ -60,17 +83,22 @@ impl Partition {
                 log.flush(end)?;
                 log.set_high_watermark(end);
             }
-            return Ok(());
+            return Ok(Next::End);
         };
         if *current != leader_term {
-            return Ok(());
+            return Ok(Next::End);
         }
         let mut leader = leader.lock();
         let effects = leader.on_synced(Some(sync), log.recovery_point(), host::clock::uptime(), &*self.brokers);
-        self.start_lone_sync(&mut leader, leader_term);
+        let following = leader.next_sync();
         drop(leader);
         self.apply_effects(&log, &effects);
-        Ok(())
+        let Some(following) = following else { return Ok(Next::End) };
+        if following == sync {
+            return Ok(Next::Repeat(queue_of(&log, sync).clone()));
+        }
+        self.queue_lone_sync(following, leader_term);
+        Ok(Next::End)
     }
 
     /// See [`Leader::awaits_sync`].

@@ -1,22 +1,23 @@
 //! The syncs that `flush.messages` demands of a leader.
 //!
-//! An append does not wait for its sync. Instead, one task syncs everything that has been appended, and only then
-//! reports these records to the leader state. So the high watermark never passes a record that still needs a sync. All
-//! records that are appended during one sync share the next sync. Followers keep fetching meanwhile.
+//! An append does not wait for its sync. Instead, a thread of the disk's queue syncs everything that has been appended,
+//! and only then reports these records to the leader state. So the high watermark never passes a record that still
+//! needs a sync. All records that are appended during one sync share the next sync. Followers keep fetching meanwhile.
 
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
 use model::ErrorCode;
 use storage::log::StorageError;
+use storage::sync_queue::{Next, QueuedSync};
 
 use super::{Partition, Role};
 
 /// The state of a partition's syncs.
 #[derive(Default)]
 pub(super) struct Syncs {
-    /// True while the task that syncs the log is running. The replica cannot change to the follower's role during that
-    /// time. If the metadata demands that change, the replica is suspended until the task ends.
+    /// True while a sync is queued or running. The replica cannot change to the follower's role during that time. If
+    /// the metadata demands that change, the replica is suspended until the sync ends.
     are_pending: AtomicBool,
     /// The error for the appends that wait for a sync. It is never cleared, because a log whose sync has failed is
     /// offline or closed for good.
@@ -36,14 +37,14 @@ impl Syncs {
         self.failure.get_or_init(|| failure);
     }
 
-    /// Marks the syncs as pending. Returns true if no task was running, so the caller must do the sync.
+    /// Marks the syncs as pending. Returns true if none was pending, so the caller must queue one.
     fn begin(&self) -> bool {
         !self.are_pending.swap(true, SeqCst)
     }
 
-    /// Marks the syncs as finished, so the next append starts a new sync task. Earlier appends have started no task,
-    /// because they relied on the running one. This atomic swap makes their records visible to the caller, which must
-    /// check whether they need another sync.
+    /// Marks the syncs as finished, so the next append queues a new sync. Earlier appends have queued none, because
+    /// they relied on the running one. This atomic swap makes their records visible to the caller, which must check
+    /// whether they need another sync.
     fn end(&self) {
         self.are_pending.swap(false, SeqCst);
     }
@@ -58,35 +59,37 @@ pub(super) fn code_of(error: &StorageError) -> ErrorCode {
     }
 }
 
-/// What the task does after a sync.
-enum Next {
-    Sync,
-    End,
-}
+/// A sync for `flush.messages`. The reference is weak, because the partition's log owns the queue.
+struct DemandedSync(Weak<Partition>);
 
-impl Partition {
-    /// Makes sure that a task syncs the log up to its current end. The caller must hold the role.
-    pub(super) fn request_sync(self: &Arc<Self>) {
-        if self.syncs.begin() {
-            drop(host::task::spawn(self.clone().sync_while_needed()));
+impl QueuedSync for DemandedSync {
+    fn run(&self) -> Next {
+        let Some(partition) = self.0.upgrade() else { return Next::End };
+        match partition.sync_once() {
+            Ok(next) => next,
+            Err(error) => {
+                partition.fail_demanded_sync(code_of(&error));
+                Next::End
+            }
         }
     }
 
-    async fn sync_while_needed(self: Arc<Self>) {
-        let failure = loop {
-            let turn = self.log().disk().syncs.take().await;
-            let this = self.clone();
-            let synced = host::task::blocking(move || {
-                let _turn = turn;
-                this.sync_once()
-            });
-            match synced.await {
-                Ok(Ok(Next::Sync)) => {}
-                Ok(Ok(Next::End)) => return,
-                Ok(Err(error)) => break code_of(&error),
-                Err(_) => break ErrorCode::KafkaStorageError,
-            }
-        };
+    fn fail(&self) {
+        if let Some(partition) = self.0.upgrade() {
+            partition.fail_demanded_sync(ErrorCode::KafkaStorageError);
+        }
+    }
+}
+
+impl Partition {
+    /// Makes sure that the log gets synced up to its current end. The caller must hold the role.
+    pub(super) fn request_sync(self: &Arc<Self>) {
+        if self.syncs.begin() {
+            self.log().disk().syncs.push(Box::new(DemandedSync(Arc::downgrade(self))));
+        }
+    }
+
+    fn fail_demanded_sync(&self, failure: ErrorCode) {
         self.syncs.fail(failure);
         self.syncs.end();
         self.delayed_produces.wake();
@@ -109,6 +112,6 @@ impl Partition {
             self.apply_effects(&log, &effects);
         }
         self.delayed_produces.wake();
-        Ok(if needs_another && self.syncs.begin() { Next::Sync } else { Next::End })
+        Ok(if needs_another && self.syncs.begin() { Next::Repeat(log.disk().syncs.clone()) } else { Next::End })
     }
 }
