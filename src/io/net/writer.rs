@@ -21,8 +21,10 @@ use crate::limits::{COPIED_FILE, INLINE_FILE};
 use crate::responses::{Batch, Next};
 use crate::transport::WriteHalf;
 
-/// Maximum number of chunks in one system call.
-const MAX_SLICES: usize = 64;
+/// Maximum number of chunks in one system call (`IOV_MAX`).
+const MAX_SLICES: usize = 1024;
+/// No further file chunk is read into memory for a write that has this many bytes.
+const GATHERED_BYTES: usize = 128 << 10;
 /// Before each send from a file, up to this many bytes are loaded into the page cache on another thread.
 const READ_AHEAD: u64 = 512 << 10;
 
@@ -86,7 +88,7 @@ impl Writer {
                 Chunk::File { len: 0, .. } => {
                     batch.chunks.pop_front();
                 }
-                Chunk::File { file, position, len } if *len > INLINE_FILE => {
+                Chunk::File { file, position, len } if *len > self.max_inline() => {
                     let remaining = u64::from(*len);
                     if !file.is_cached(*position, remaining.min(READ_AHEAD)) {
                         load(Arc::clone(file), *position, remaining.min(READ_AHEAD)).await?;
@@ -114,21 +116,32 @@ impl Writer {
         Ok(())
     }
 
+    /// Returns the length up to which a file chunk is read into memory, and written together with its neighbours.
+    fn max_inline(&self) -> u32 {
+        // TLS has to read every chunk, so a write of its own would save nothing.
+        if matches!(self.write, WriteHalf::Tls(_)) { COPIED_FILE } else { INLINE_FILE }
+    }
+
     /// Passes the in-memory chunks at the front of the batch to a single write, then removes the bytes that were sent.
     /// Short file chunks are read into memory and included in that write.
     async fn write_bytes(&mut self, batch: &mut Batch) -> io::Result<()> {
         let mut slices = Vec::with_capacity(batch.chunks.len().min(MAX_SLICES));
         let mut file_follows = false;
+        let mut gathered = 0;
         for chunk in batch.chunks.iter_mut().take(MAX_SLICES) {
             if let Chunk::File { file, position, len } = chunk
-                && *len <= INLINE_FILE
+                && *len <= self.max_inline()
+                && gathered < GATHERED_BYTES
             {
                 *chunk = Chunk::Bytes(read_part(file, *position, *len).await?);
             }
             match chunk {
-                Chunk::Bytes(bytes) => slices.push(IoSlice::new(bytes)),
-                Chunk::File { .. } => {
-                    file_follows = true;
+                Chunk::Bytes(bytes) => {
+                    gathered += bytes.len();
+                    slices.push(IoSlice::new(bytes));
+                }
+                Chunk::File { len, .. } => {
+                    file_follows = *len > 0;
                     break;
                 }
             }

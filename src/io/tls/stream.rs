@@ -235,16 +235,19 @@ impl WriteHalf {
     /// cancel-safe: close the connection after a cancelled call.
     pub async fn write_vectored(&self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         let _sending = self.0.sending.lock().await;
+        let mut parts = Vec::with_capacity(slices.len());
+        let mut room = MAX_WRITE;
+        for slice in slices {
+            let part = slice.get(..room).unwrap_or(slice);
+            parts.push(IoSlice::new(part));
+            room -= part.len();
+        }
         let written = {
             let mut tls = self.0.tls.lock();
             tls.set_buffer_limit(None);
-            let (mut writer, mut written) = (tls.writer(), 0);
-            for slice in slices {
-                let part = slice.get(..MAX_WRITE - written).unwrap_or(slice);
-                writer.write_all(part)?;
-                written += part.len();
-            }
-            written
+            // Pass all parts in one call, so that they share TLS records. That saves CPU, and matters for TLS 1.2, whose
+            // connections rustls closes after 2^24 records.
+            tls.writer().write_vectored(&parts)?
         };
         self.0.send_in_order().await?;
         Ok(written)
@@ -307,6 +310,22 @@ mod tests {
             assert!(is_pending(server.read.read(&mut BytesMut::new())).await);
         }
         assert_eq!(Arc::strong_count(session), references);
+    }
+
+    #[tokio::test]
+    async fn small_slices_share_a_tls_record() {
+        const HEADER: usize = 5;
+        let (mut server, client) = connected_pair().await;
+        let slices = [IoSlice::new(b"partition"); 1000];
+        assert_eq!(client.write.write_vectored(&slices).await.unwrap(), 9000);
+        while server.read.received.len() < HEADER {
+            server.read.receive().await.unwrap();
+        }
+        let record_len = u16::from_be_bytes([server.read.received[3], server.read.received[4]]);
+        assert!(record_len > 9000, "the first record has {record_len} bytes");
+        let mut buffer = BytesMut::with_capacity(9000);
+        server.read.read(&mut buffer).await.unwrap();
+        assert_eq!(buffer, b"partition".repeat(1000));
     }
 
     #[tokio::test]
