@@ -19,6 +19,7 @@
 mod api_key;
 pub mod client;
 pub mod committed_offsets;
+mod compression_ratios;
 mod context;
 pub mod control_shapes;
 mod error_codes;
@@ -46,6 +47,7 @@ pub mod tool_response_shapes;
 pub mod voter_rpc;
 
 pub use api_key::ApiKey;
+pub use compression_ratios::CompressionRatios;
 pub use context::{Context, MetadataNull};
 pub use error_codes::ResponseLayout;
 pub use guard::Malformed;

@@ -56,7 +56,7 @@ pub struct Session {
     /// The batches that the client has yet to retry.
     pub rejected_batches: Arc<crate::RejectedBatches>,
     /// How well the client's recent batches were compressed.
-    pub compression_ratio: Arc<model::batch::CompressionRatio>,
+    pub compression_ratios: Arc<crate::CompressionRatios>,
     /// A guard that ends the share sessions that the connection has opened. It is dropped with the connection.
     pub share_sessions: Arc<OnceLock<Box<dyn Any + Send + Sync>>>,
 }
@@ -81,7 +81,7 @@ impl Session {
             software: Arc::default(),
             is_follower: Arc::default(),
             rejected_batches: Arc::default(),
-            compression_ratio: Arc::default(),
+            compression_ratios: Arc::default(),
             share_sessions: Arc::default(),
         }
     }

@@ -29,16 +29,16 @@ pub enum Thread {
 }
 
 impl Thread {
-    /// Chooses the thread from the headers of a request's batches. This is only an estimate: the records may turn out
-    /// to be larger, or may have to be recompressed with another codec.
-    pub fn for_batches<'a>(batches: impl Iterator<Item = &'a [u8]>, ratio: &CompressionRatio) -> Self {
-        let expected: Duration = batches.map(|bytes| expected_time(bytes, ratio)).sum();
+    /// Chooses the thread from the headers of a request's batches, each with the ratio of its topic. This is only an
+    /// estimate: the records may turn out to be larger, or may have to be recompressed with another codec.
+    pub fn for_batches<'a>(batches: impl Iterator<Item = (&'a [u8], CompressionRatio)>) -> Self {
+        let expected: Duration = batches.map(|(bytes, ratio)| expected_time(bytes, ratio)).sum();
         if expected > WORKER_TIME { Self::Own } else { Self::Worker }
     }
 }
 
 /// Returns roughly how long it takes to read a batch of typical records.
-fn expected_time(bytes: &[u8], ratio: &CompressionRatio) -> Duration {
+fn expected_time(bytes: &[u8], ratio: CompressionRatio) -> Duration {
     let Ok(batch) = Batch::first(bytes) else { return Duration::ZERO };
     let (size, nanos_per_kilobyte) = match batch.compression().unwrap_or(Compression::None) {
         Compression::None => (bytes.len(), 100),
@@ -52,7 +52,7 @@ fn expected_time(bytes: &[u8], ratio: &CompressionRatio) -> Duration {
 
 /// Returns how many bytes `thread` may decompress to validate a client's batch, before it has to give up. Returns
 /// `None` if the batch is expected to be too much work, so that `thread` should not even begin.
-pub fn quick_limit(bytes: &[u8], rules: &Rules, thread: Thread, ratio: &CompressionRatio) -> Option<usize> {
+pub fn quick_limit(bytes: &[u8], rules: &Rules, thread: Thread, ratio: CompressionRatio) -> Option<usize> {
     let source = Batch::first(bytes).and_then(|batch| batch.compression()).unwrap_or(Compression::None);
     let mut limit = match rules.compression {
         TargetCompression::Codec { codec, level } if codec != source => quick_to_write(codec, level),

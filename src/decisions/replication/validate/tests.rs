@@ -302,7 +302,7 @@ fn a_validation_is_quick_unless_it_compresses_or_decompresses_much() {
     ] {
         let batch = built(BatchSettings { compression: source, ..BatchSettings::default() }, Some(&vec![0; bytes]));
         let rules = Rules { compression, ..Rules::default() };
-        let limit = quick_limit(&batch, &rules, Thread::Own, &CompressionRatio::default());
+        let limit = quick_limit(&batch, &rules, Thread::Own, CompressionRatio::default());
         assert_eq!(limit >= Some(bytes), is_quick, "{bytes} bytes, {source:?} to {compression:?}");
     }
 }
@@ -313,7 +313,7 @@ fn a_worker_keeps_only_what_is_quick_to_validate() {
         Bytes::from(built(BatchSettings { compression, ..BatchSettings::default() }, Some(value)))
     };
     let value = Vec::from_iter((0..1_250u32).flat_map(|it| it.wrapping_mul(2_654_435_761).to_be_bytes()));
-    let ratio = CompressionRatio::default();
+    let mut ratio = CompressionRatio::default();
     for (codec, count, expected) in [
         (Compression::None, 200, Thread::Worker),
         (Compression::Lz4, 16, Thread::Worker),
@@ -323,18 +323,18 @@ fn a_worker_keeps_only_what_is_quick_to_validate() {
     ] {
         let batch = batch(codec, &value);
         assert_eq!(
-            Thread::for_batches(std::iter::repeat_n(&batch[..], count), &ratio),
+            Thread::for_batches(std::iter::repeat_n((&batch[..], ratio), count)),
             expected,
             "{count} of {codec:?}"
         );
     }
     let looks_small = batch(Compression::Gzip, &vec![0; 400_000]);
-    let limit_on = |thread| quick_limit(&looks_small, &Rules::default(), thread, &ratio);
-    assert!(limit_on(Thread::Worker).is_some_and(|limit| limit < 400_000));
-    assert!(limit_on(Thread::Own).is_some_and(|limit| limit > 400_000));
+    let limit_on = |thread, ratio| quick_limit(&looks_small, &Rules::default(), thread, ratio);
+    assert!(limit_on(Thread::Worker, ratio).is_some_and(|limit| limit < 400_000));
+    assert!(limit_on(Thread::Own, ratio).is_some_and(|limit| limit > 400_000));
     ratio.note(looks_small.len(), 400_000);
-    assert_eq!(Thread::for_batches([&looks_small[..]].into_iter(), &ratio), Thread::Own);
-    assert_eq!(limit_on(Thread::Worker), None);
+    assert_eq!(Thread::for_batches([(&looks_small[..], ratio)].into_iter()), Thread::Own);
+    assert_eq!(limit_on(Thread::Worker, ratio), None);
 }
 
 #[test]

@@ -62,8 +62,8 @@ fn only(mut result: FetchResult) -> Result<Found, ReadFailure> {
 impl TestBroker {
     fn produce(&self, partition: &Arc<Partition>, records: usize) -> LeaderAppend {
         let thread = replication::validate::Thread::Own;
-        let ratio = Default::default();
-        let mut validator = super::validation::Validator::new(thread, true, &ratio);
+        let ratios = Default::default();
+        let mut validator = super::validation::Validator::new(thread, true, &ratios);
         let validation = validator.validate_if_quick(partition, &batch(records)).unwrap();
         self.replicas.append(&partition.try_write_turn().unwrap(), partition, validation, ACKS_ALL).unwrap()
     }

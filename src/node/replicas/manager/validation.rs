@@ -11,12 +11,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use host::clock::monotonic;
 use host::system::PerProcess;
-use model::batch::{BatchError, CompressionRatio};
+use model::batch::BatchError;
 use model::{ErrorCode, SchemaTag};
 use replication::validate::{
     Findings, Rules, Thread, Validated, ValidationError, WORKER_TIME, find_tagged_records, inspect, quick_limit,
 };
 use tokio::sync::Semaphore;
+use wire::CompressionRatios;
 
 use super::append::ProduceError;
 use crate::partition::Partition;
@@ -37,7 +38,7 @@ pub struct Validation {
 pub struct Validator<'a> {
     thread: Thread,
     allows_zstd: bool,
-    ratio: &'a CompressionRatio,
+    ratios: &'a CompressionRatios,
     /// The time spent on validation since the request has last yielded here.
     spent: Duration,
     /// The bytes that the validations have decompressed, including those of attempts that were given up.
@@ -46,12 +47,12 @@ pub struct Validator<'a> {
 }
 
 impl<'a> Validator<'a> {
-    /// `thread` is the one that handles the request, and `ratio` is that of the request's connection.
-    pub fn new(thread: Thread, allows_zstd: bool, ratio: &'a CompressionRatio) -> Self {
+    /// `thread` is the one that handles the request, and `ratios` are those of the request's connection.
+    pub fn new(thread: Thread, allows_zstd: bool, ratios: &'a CompressionRatios) -> Self {
         Self {
             thread,
             allows_zstd,
-            ratio,
+            ratios,
             spent: Duration::ZERO,
             #[cfg(test)]
             decompressed_bytes: 0,
@@ -72,7 +73,7 @@ impl<'a> Validator<'a> {
             Ok(inspected) => inspected,
             Err(error) => (Err(error), Findings::default()),
         };
-        self.learn(records, &findings);
+        self.learn(partition, records, &findings);
         Validation::new(partition, records, outcome, findings)
     }
 
@@ -82,7 +83,7 @@ impl<'a> Validator<'a> {
         let start = monotonic();
         let (outcome, findings) = inspect(records, &rules, host::clock::now());
         self.spent += monotonic().duration_since(start);
-        self.learn(records, &findings);
+        self.learn(partition, records, &findings);
         if findings.decompressed_bytes > rules.max_decompressed_bytes {
             return None;
         }
@@ -127,13 +128,13 @@ impl<'a> Validator<'a> {
     /// to exceed that limit.
     fn quick_rules(&self, partition: &Partition, records: &[u8]) -> Option<Rules> {
         let mut rules = self.rules_of(partition);
-        let limit = quick_limit(records, &rules, self.thread, self.ratio)?;
+        let limit = quick_limit(records, &rules, self.thread, self.ratios.of(partition.topic_id))?;
         rules.max_decompressed_bytes = rules.max_decompressed_bytes.min(limit);
         Some(rules)
     }
 
-    fn learn(&mut self, records: &[u8], findings: &Findings) {
-        self.ratio.note(records.len(), findings.decompressed_bytes);
+    fn learn(&mut self, partition: &Partition, records: &[u8], findings: &Findings) {
+        self.ratios.note(partition.topic_id, records.len(), findings.decompressed_bytes);
         #[cfg(test)]
         {
             self.decompressed_bytes += findings.decompressed_bytes;

@@ -1,8 +1,5 @@
 //! Estimates the size of a batch's records, which a compressed batch does not state, from a producer's earlier batches.
 
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering::Relaxed;
-
 /// The unit of the stored ratio: 48 means that records are three times the size of their batch.
 const SIXTEENTHS: usize = 16;
 /// The ratio that is assumed until a producer has sent a large batch.
@@ -15,30 +12,27 @@ const MAX_HARMLESS_ESTIMATE: usize = 4 << 10;
 /// One batch lowers the ratio by at most this fraction of it.
 const FALL_DIVISOR: usize = 16;
 
-/// The compression ratio of one connection's recent batches.
+/// The compression ratio of a producer's recent batches.
 ///
 /// The ratio rises at once and falls slowly, because the two errors differ in cost. If the estimate is too high, a
 /// batch changes threads without need. If it is too low, a batch is decompressed twice.
-///
-/// The ratio belongs to a connection and not to a partition. Otherwise one client whose batches inflate a thousandfold
-/// would make the small writes of all others look large, and they would queue behind that client.
-#[derive(Debug)]
-pub struct CompressionRatio(AtomicUsize);
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CompressionRatio(usize);
 
 impl Default for CompressionRatio {
     fn default() -> Self {
-        Self(AtomicUsize::new(USUAL_RATIO * SIXTEENTHS))
+        Self(USUAL_RATIO * SIXTEENTHS)
     }
 }
 
 impl CompressionRatio {
     /// Returns the expected size of the records in a compressed batch of `batch_bytes`.
-    pub fn expand(&self, batch_bytes: usize) -> usize {
-        batch_bytes.saturating_mul(self.0.load(Relaxed)) / SIXTEENTHS
+    pub fn expand(self, batch_bytes: usize) -> usize {
+        batch_bytes.saturating_mul(self.0) / SIXTEENTHS
     }
 
     /// Learns from a batch. `decompressed_bytes` is 0 if the batch is uncompressed, or was not read.
-    pub fn note(&self, batch_bytes: usize, decompressed_bytes: usize) {
+    pub fn note(&mut self, batch_bytes: usize, decompressed_bytes: usize) {
         if decompressed_bytes == 0 {
             return;
         }
@@ -52,8 +46,7 @@ impl CompressionRatio {
             return;
         }
         let seen = decompressed_bytes.saturating_mul(SIXTEENTHS).div_ceil(batch_bytes.max(1));
-        let before = self.0.load(Relaxed);
-        self.0.store(seen.max(before - before / FALL_DIVISOR), Relaxed);
+        self.0 = seen.max(self.0 - self.0 / FALL_DIVISOR);
     }
 }
 
@@ -63,7 +56,7 @@ mod tests {
 
     #[test]
     fn the_ratio_rises_at_once_and_falls_slowly() {
-        let ratio = CompressionRatio::default();
+        let mut ratio = CompressionRatio::default();
         ratio.note(10_000, 200_000);
         assert_eq!(ratio.expand(1000), 20_000);
         for _ in 0..100 {
@@ -81,7 +74,7 @@ mod tests {
 
     #[test]
     fn small_batches_stop_looking_large_after_one_that_inflated_a_thousandfold() {
-        let ratio = CompressionRatio::default();
+        let mut ratio = CompressionRatio::default();
         ratio.note(1000, 1_000_000);
         for _ in 0..100 {
             ratio.note(300, 400);

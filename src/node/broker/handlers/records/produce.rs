@@ -18,7 +18,7 @@ use kafka_protocol::messages::produce_response::{
 };
 use kafka_protocol::messages::{BrokerId, ProduceRequest, ProduceResponse};
 use model::acl::AclOperation;
-use model::batch::{Batch, BatchError};
+use model::batch::{Batch, BatchError, CompressionRatio};
 use model::{ErrorCode, NodeId, PartitionIndex, TopicId, TopicName};
 use replicas::append::{AppendParams, ProduceError};
 use replicas::delayed_produce::{DelayedProduce, wait_for_isr};
@@ -49,9 +49,8 @@ struct PreparedAppend {
 
 impl Handle<ProduceRequest> for Node {
     async fn handle(&self, context: &Context, request: ProduceRequest) -> HandlerResponse<ProduceResponse, FileSlice> {
-        let ratio = &*context.session().compression_ratio;
-        let thread = Thread::for_batches(batches(&request), ratio);
-        let validator = Validator::new(thread, context.knows_zstd(), ratio);
+        let thread = self.thread_for(context, &request);
+        let validator = Validator::new(thread, context.knows_zstd(), &context.session().compression_ratios);
         // On either thread, the connection's next request waits for this request, so batches stay in order.
         let producing = std::pin::pin!(self.produce(context, request, validator));
         match thread {
@@ -62,6 +61,28 @@ impl Handle<ProduceRequest> for Node {
 }
 
 impl Node {
+    /// Chooses the thread that validates a request's batches.
+    fn thread_for(&self, context: &Context, request: &ProduceRequest) -> Thread {
+        let batches = request.topic_data.iter().flat_map(|topic| {
+            let ratio = self.compression_ratio(context, topic);
+            let partitions = topic.partition_data.iter();
+            partitions.filter_map(move |partition| Some((partition.records.as_deref()?, ratio)))
+        });
+        Thread::for_batches(batches)
+    }
+
+    /// Returns how well the connection's recent batches for a topic were compressed.
+    fn compression_ratio(&self, context: &Context, topic: &TopicProduceData) -> CompressionRatio {
+        let ratios = &context.session().compression_ratios;
+        if context.topics_by_id() {
+            return ratios.of(topic.topic_id.into());
+        }
+        match self.published().image.topic(&topic.name) {
+            Some(topic) => ratios.of(topic.id),
+            None => CompressionRatio::default(),
+        }
+    }
+
     async fn produce(
         &self,
         context: &Context,

@@ -39,9 +39,9 @@ fn partition(broker: &TestBroker, name: &str, schemas: SchemaDemand) -> Arc<Part
 }
 
 /// Validates a request with one batch, and returns how many times its records were decompressed.
-async fn passes(partition: &Partition, sample: &Sample, ratio: &CompressionRatio) -> f64 {
-    let thread = Thread::for_batches([&sample.bytes[..]].into_iter(), ratio);
-    let mut validator = Validator::new(thread, true, ratio);
+async fn passes(partition: &Partition, sample: &Sample, ratios: &CompressionRatios) -> f64 {
+    let thread = Thread::for_batches([(&sample.bytes[..], ratios.of(partition.topic_id))].into_iter());
+    let mut validator = Validator::new(thread, true, ratios);
     let validation = validator.validate(partition, &sample.bytes).await;
     assert!(validation.outcome.is_ok());
     assert_eq!(validation.tags.is_none(), partition.rules.load().schemas.is_none());
@@ -58,11 +58,12 @@ async fn the_batches_of_a_steady_producer_are_decompressed_once() {
             for kib in [4, 12, 24, 48, 160, 256, 900] {
                 let sample = sample(codec, compression_ratio, kib);
                 let case = format!("{codec:?}, ratio {compression_ratio}, {kib} KiB");
-                let ratio = CompressionRatio::default();
-                // Only a connection's first batch may be begun twice. So any ten batches take at most 1.1 passes each.
-                assert!(passes(&plain, &sample, &ratio).await <= 2.0, "{case}");
-                assert_eq!(passes(&plain, &sample, &ratio).await, 1.0, "{case}");
-                assert_eq!(passes(&with_schemas, &sample, &ratio).await, 1.0, "{case}, with schemas");
+                let ratios = CompressionRatios::default();
+                // Only a topic's first batch may be begun twice. So any ten batches take at most 1.1 passes each.
+                assert!(passes(&plain, &sample, &ratios).await <= 2.0, "{case}");
+                assert!(passes(&with_schemas, &sample, &ratios).await <= 2.0, "{case}, with schemas");
+                assert_eq!(passes(&plain, &sample, &ratios).await, 1.0, "{case}");
+                assert_eq!(passes(&with_schemas, &sample, &ratios).await, 1.0, "{case}, with schemas");
             }
         }
     }
@@ -73,9 +74,9 @@ async fn a_producer_whose_batches_vary_has_them_decompressed_once() {
     let broker = TestBroker::new();
     let partition = partition(&broker, "t", SchemaDemand::default());
     let samples = [(5, 200), (1, 4), (2, 100), (6, 180), (4, 256)].map(|(by, kib)| sample(Compression::Zstd, by, kib));
-    let ratio = CompressionRatio::default();
-    assert!(passes(&partition, &samples[3], &ratio).await > 1.5, "the first batch should be underestimated");
+    let ratios = CompressionRatios::default();
+    assert!(passes(&partition, &samples[3], &ratios).await > 1.5, "the first batch should be underestimated");
     for sample in samples.iter().cycle().take(15) {
-        assert_eq!(passes(&partition, sample, &ratio).await, 1.0);
+        assert_eq!(passes(&partition, sample, &ratios).await, 1.0);
     }
 }
