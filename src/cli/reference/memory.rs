@@ -31,7 +31,7 @@ The kernel counts socket buffers against the limit. Each connection to a listene
 
 | buffer | under 256 MiB | under 2 GiB | without a limit | setting |
 |---|---|---|---|---|
-| The send buffer holds the bytes in flight, and at most this many more | 128 KiB | 512 KiB | 1 MiB | `socket.send.buffer.bytes` |
+| The send buffer holds the bytes in flight, and at most this many more | 128 KiB | 1 MiB | 1 MiB | `socket.send.buffer.bytes` |
 | The receive buffer has this size | 256 KiB | tuned by the kernel | tuned by the kernel | `socket.receive.buffer.bytes` |
 
 Below 1 GiB, the fixed receive buffer slows down a producer on a long link. If you have a few such producers, set

@@ -66,7 +66,8 @@ pub fn socket_options(config: &NodeConfig, limit: Option<u64>) -> SocketOptions 
         options.send_buffer_bytes = config.socket.send_buffer_bytes;
     }
     if options.send_buffer_bytes <= 0 {
-        options.max_unsent_bytes = Some((limit / 4096).clamp(128 * KIB, 1024 * KIB) as u32);
+        // Allow 1 MiB if memory permits. With less, a link with a round trip of 50 ms is slower under TCP BBR.
+        options.max_unsent_bytes = Some((limit / 2048).clamp(128 * KIB, 1024 * KIB) as u32);
     }
     if config.settings().contains_key("socket.receive.buffer.bytes") {
         options.receive_buffer_bytes = config.socket.receive_buffer_bytes;
@@ -145,7 +146,8 @@ mod tests {
             (options.send_buffer_bytes, options.max_unsent_bytes, options.receive_buffer_bytes)
         };
         assert_eq!(sizes(&[], None), (-1, Some(1 << 20), -1));
-        assert_eq!(sizes(&[], Some(2048 * MIB)), (-1, Some(512 << 10), -1));
+        assert_eq!(sizes(&[], Some(2048 * MIB)), (-1, Some(1 << 20), -1));
+        assert_eq!(sizes(&[], Some(1024 * MIB)), (-1, Some(512 << 10), -1));
         assert_eq!(sizes(&[], Some(256 * MIB)), (-1, Some(128 << 10), 256 << 10));
         let configured = [("socket.send.buffer.bytes", "4000000"), ("socket.receive.buffer.bytes", "-1")];
         assert_eq!(sizes(&configured, Some(256 * MIB)), (4_000_000, None, -1));
