@@ -181,17 +181,32 @@ impl RestApi {
         json: Option<&str>,
         timeout: Duration,
     ) -> Result<(u16, Vec<u8>), String> {
+        let mut response = self.attempt(method, target, json, timeout);
+        // A server may close an idle connection just as it is reused. Try again with a new client, which has no such
+        // connections. Do not repeat a change, because it may have been made.
+        if method == "GET" && response.as_ref().is_err_and(is_disconnect) {
+            response = Self::at(&self.url).attempt(method, target, json, timeout);
+        }
+        response.map_err(|error| error.to_string())
+    }
+
+    fn attempt(
+        &self,
+        method: &str,
+        target: &str,
+        json: Option<&str>,
+        timeout: Duration,
+    ) -> Result<(u16, Vec<u8>), ureq::Error> {
         let url = format!("{}{target}", self.url);
         let request = match split_login(&url) {
             Some((url, authorization)) => Request::builder().uri(url).header("Authorization", authorization),
             None => Request::builder().uri(url),
         };
         let request = request.method(method);
-        let response = match json {
+        match json {
             Some(json) => self.run(request.header("Content-Type", "application/json").body(json), timeout),
             None => self.run(request.body(()), timeout),
-        };
-        response.map_err(|error| error.to_string())
+        }
     }
 
     fn run(
@@ -216,6 +231,11 @@ impl std::fmt::Debug for RestApi {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("RestApi").finish_non_exhaustive()
     }
+}
+
+fn is_disconnect(error: &ureq::Error) -> bool {
+    let ureq::Error::Io(error) = error else { return false };
+    matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe)
 }
 
 fn is_https(url: &str) -> bool {

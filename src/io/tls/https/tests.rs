@@ -82,6 +82,23 @@ fn requests_to_an_api_share_a_connection_and_only_a_get_is_redirected() {
     server.join().unwrap();
 }
 
+#[test]
+fn only_a_get_is_repeated_if_the_api_closes_the_connection() {
+    let found = "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n{}";
+    // These are the responses on each connection. An empty one stands for a request that is read, but not answered.
+    let mut connections = vec![vec![found, ""], vec![found], vec![""]].into_iter();
+    let (port, server) = serve(3, move |mut stream| {
+        for response in connections.next().unwrap() {
+            answer(&mut stream, response).unwrap();
+        }
+    });
+    let api = RestApi::at(&format!("http://127.0.0.1:{port}"));
+    assert_eq!(api.call("GET", "/first", None, TIMEOUT), Ok((200, b"{}".to_vec())));
+    assert_eq!(api.call("GET", "/second", None, TIMEOUT), Ok((200, b"{}".to_vec())));
+    assert_eq!(api.call("DELETE", "/third", None, TIMEOUT).unwrap_err(), "io: Peer disconnected");
+    server.join().unwrap();
+}
+
 #[tokio::test]
 async fn a_request_is_repeated_unless_that_is_useless() {
     let (busy, too_large) = (response("503 Busy", "later"), response("200 OK", &" ".repeat(MAX_BYTES as usize + 1)));
