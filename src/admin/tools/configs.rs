@@ -23,8 +23,8 @@ use crate::patterns::TopicArguments;
 use crate::report::{Report, Table};
 pub use diff::{ComparedConfig, compared, compared_each};
 pub use resource::{
-    Configs, RESOURCES_PER_REQUEST, Resource, ResourceType, alter, alter_all, describe, describe_all, describe_each,
-    describe_visible, describe_with_synonyms, is_invisible, of_bootstrap_broker, values,
+    Configs, RECORDS_PER_REQUEST, RESOURCES_PER_REQUEST, Resource, ResourceType, alter, alter_all, describe,
+    describe_all, describe_each, describe_visible, describe_with_synonyms, is_invisible, of_bootstrap_broker, values,
 };
 
 /// The commands of `ottla config`.
@@ -310,8 +310,9 @@ async fn change(
         let only_validates = is_dry_run || allowed(resource).is_err();
         requests.entry((resource.broker_id()?, only_validates)).or_default().push((resource.clone(), changes.to_vec()));
     }
+    let batch_size = (RECORDS_PER_REQUEST / changes.len()).clamp(1, RESOURCES_PER_REQUEST);
     for ((_, only_validates), request) in requests {
-        for batch in request.chunks(RESOURCES_PER_REQUEST) {
+        for batch in request.chunks(batch_size) {
             let altered = alter_all(cluster, &batch.to_vec(), only_validates).await;
             let altered = altered.unwrap_or_else(|error| vec![Err(error); batch.len()]);
             for ((resource, _), result) in batch.iter().zip(altered) {

@@ -1,5 +1,7 @@
 //! Writes topics into a cluster, for `copy` and `restore`.
 
+use std::collections::VecDeque;
+
 use client::cluster::Cluster;
 use model::ErrorCode;
 
@@ -68,11 +70,9 @@ pub async fn run(
     warnings: Vec<String>,
 ) -> Result<Report, ToolError> {
     let mut transfer = Transfer::new(args.dry_run, warnings);
+    groups::check(cluster, &jobs).await?;
     let mut moves = Vec::new();
     for Job { outline, target, .. } in &jobs {
-        for group in &outline.groups {
-            groups::check(cluster, group, target).await?;
-        }
         moves.push(Move { schemas: &outline.schemas, source: &outline.name, target: &target.name });
     }
     let mut plan = match Plan::new(registry, &moves, args.add_versions).await {
@@ -99,20 +99,38 @@ pub async fn run(
     if let Err(error) = plan.apply(registry, &mut transfer.schemas).await {
         return Ok(transfer.report(words.done, Some(error.context("no record was written"))));
     }
-    let names = Vec::from_iter(jobs.iter().map(|job| job.outline.name.clone()));
-    for (index, mut job) in jobs.into_iter().enumerate() {
+    let mut jobs = VecDeque::from(jobs);
+    while let Some(mut job) = jobs.pop_front() {
         let mut entry = job.entry();
-        let result = job.run(cluster, &plan, &mut entry, &mut signals).await;
+        let later = Vec::from_iter(jobs.iter_mut().map(|job| &mut job.target));
+        let result = match job.target.create_ahead(cluster, later).await {
+            Ok(()) => job.run(cluster, &plan, &mut entry, &mut signals).await,
+            Err(error) => Err(error),
+        };
         transfer.warnings.extend(job.reader.warning());
         transfer.topics.push(entry);
         if let Err(error) = result {
-            if let later @ [_, ..] = &names[index + 1..] {
-                transfer.warnings.push(format!("these topics were not started: {}", later.join(" ")));
-            }
+            transfer.warnings.extend(not_started(cluster, &jobs));
             return Ok(transfer.report(words.done, Some(error)));
         }
     }
     Ok(transfer.report(words.done, None))
+}
+
+/// Returns the warnings about the jobs that come after a failed one.
+fn not_started(cluster: &Cluster, jobs: &VecDeque<Job>) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let names = Vec::from_iter(jobs.iter().map(|job| job.outline.name.as_str()));
+    if !names.is_empty() {
+        warnings.push(format!("these topics were not started: {}", names.join(" ")));
+    }
+    let created = jobs.iter().filter(|job| job.target.is_created_ahead);
+    let created = Vec::from_iter(created.map(|job| job.target.name.as_str()));
+    if !created.is_empty() {
+        let delete = command_line(cluster, &format!("topic delete {}", created.join(" ")));
+        warnings.push(format!("some of them were created, and are empty; to start over, delete them with `{delete}`"));
+    }
+    warnings
 }
 
 impl Job {

@@ -60,6 +60,8 @@ pub async fn read(
     warnings: &mut Vec<String>,
 ) -> Result<Vec<Committed>, ToolError> {
     let mut groups = if args.all_groups { list::groups(cluster).await? } else { Vec::new() };
+    // While a group moves to another coordinator, both brokers may list it.
+    groups.dedup_by(|a, b| a.name == b.name);
     // Without this right, a broker silently lists only some groups.
     if args.all_groups
         && let Err(error) = rights::on_cluster(cluster, AclOperation::Describe).await

@@ -7,6 +7,7 @@ use client::cluster::Cluster;
 use client::leaders::{self, EARLIEST, LATEST};
 use client::producer::Written;
 use kafka_protocol::messages::CreateTopicsRequest;
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use model::acl::AclOperation;
 use model::{ErrorCode, TopicPartition};
@@ -25,12 +26,16 @@ use crate::{rights, topic};
 
 /// The default of `max.message.bytes`.
 const DEFAULT_MAX_BATCH_BYTES: usize = 1_048_588;
+/// Topics with up to this many partitions in all are created in one request.
+const PARTITIONS_AT_ONCE: i32 = 2_000;
 
 pub struct Target {
     pub name: String,
     partition_count: i32,
     /// The settings of a topic that does not exist yet.
     new: Option<Settings>,
+    /// True if the new topic was created together with others, before its turn.
+    pub is_created_ahead: bool,
     /// The configs that are in effect while the records are written.
     configs: Configs,
     /// The offsets that the partitions of an existing topic have before the copy.
@@ -50,6 +55,7 @@ impl Target {
             name: name.to_owned(),
             partition_count: source.partition_count,
             new: None,
+            is_created_ahead: false,
             configs: Configs::new(),
             offsets: BTreeMap::new(),
             warnings: Vec::new(),
@@ -161,11 +167,66 @@ impl Target {
         ToolError::Usage(format!("{key}={value} would delete records of {name} at once. To keep them, {remedy}"))
     }
 
-    /// Creates the topic, unless it existed at the start.
+    fn creatable(&self, new: &Settings) -> CreatableTopic {
+        let configs = Vec::from_iter(new.initial.clone());
+        topic::creatable(&self.name, self.partition_count, new.replication_factor, &configs)
+    }
+
+    /// Returns the topic's entry for a CreateTopics request, if the topic may be created before its turn. It may not if
+    /// some of its configs are deferred, because a second attempt would find it empty, and keep its configs.
+    fn creatable_ahead(&self) -> Option<CreatableTopic> {
+        let new = self.new.as_ref()?;
+        if self.is_created_ahead || !new.deferred.is_empty() {
+            return None;
+        }
+        Some(self.creatable(new))
+    }
+
+    /// Creates this topic together with some of the `later` ones. In a large cluster, followers take up to half a
+    /// second to fetch a new partition, so topics that are created one by one would each wait that long.
+    ///
+    /// A topic that is refused stays as it was, and [`Target::create`] reports the cause in its turn.
+    pub async fn create_ahead(&mut self, cluster: &mut Cluster, later: Vec<&mut Self>) -> Result<(), ToolError> {
+        let Some(first) = self.creatable_ahead() else { return Ok(()) };
+        let mut partitions = self.partition_count;
+        let mut records = metadata_records(&first);
+        let mut topics = vec![first];
+        let mut targets = BTreeMap::from([(self.name.clone(), self)]);
+        for target in later {
+            let Some(topic) = target.creatable_ahead() else { continue };
+            partitions += target.partition_count;
+            records += metadata_records(&topic);
+            if partitions > PARTITIONS_AT_ONCE || records > configs::RECORDS_PER_REQUEST {
+                break;
+            }
+            topics.push(topic);
+            targets.insert(target.name.clone(), target);
+        }
+        if topics.len() == 1 {
+            return Ok(());
+        }
+        let mut outcome = Ok(());
+        for (name, result) in topic::create_patiently(cluster, topics, false).await? {
+            if let Some(target) = targets.get_mut(&name) {
+                target.is_created_ahead = result.is_ok();
+            }
+            // After a timeout the topic may exist. A second attempt would then hide the cause behind "already exists".
+            if let Err(error) = result
+                && error.is(ErrorCode::RequestTimedOut)
+            {
+                outcome = Err(error.context(format!("{name} and other topics may or may not have been created")));
+            }
+        }
+        outcome
+    }
+
+    /// Creates the topic, unless it exists already.
     pub async fn create(&self, cluster: &mut Cluster, is_dry_run: bool) -> Result<(), ToolError> {
         let Some(new) = &self.new else { return Ok(()) };
-        let configs = Vec::from_iter(new.initial.clone());
-        let topic = topic::creatable(&self.name, self.partition_count, new.replication_factor, &configs);
+        if self.is_created_ahead {
+            return Ok(());
+        }
+        let topic = self.creatable(new);
         for (name, result) in topic::create_patiently(cluster, vec![topic], is_dry_run).await? {
             result.map_err(|error| error.context(format!("{name} cannot be created")))?;
         }
@@ -200,6 +261,11 @@ impl Target {
         let commands = Vec::from_iter(commands.map(|arguments| command_line(cluster, &arguments))).join("; ");
         Err(error.context(format!("run `{commands}`, because the last configs were refused")))
     }
+}
+
+/// Returns the number of records that the creation of a topic adds to the metadata log.
+fn metadata_records(topic: &CreatableTopic) -> usize {
+    1 + usize::try_from(topic.num_partitions).unwrap_or_default() + topic.configs.len()
 }
 
 fn retention(policy: Option<&String>, limit: Option<&String>) -> Option<i64> {

@@ -178,6 +178,29 @@ async fn a_backup_is_private_and_is_restored_only_if_it_is_whole() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_failed_restore_names_the_topics_that_it_has_created_ahead() {
+    let shell = Shell::start(&[]).await;
+    shell.ok("ottla topic create a b && ottla topic create c --config message.timestamp.type=LogAppendTime");
+    shell.ok("for topic in a b c; do echo $topic | ottla produce $topic; done");
+    shell.ok("ottla topic backup a b c --to saved && ottla topic delete a b c");
+
+    // A compacted topic refuses the first record, which has no key. `c` has a deferred config, so it awaits its turn.
+    let failing = "set -o pipefail; ottla topic restore saved --config cleanup.policy=compact |& tee log";
+    shell.fails(failing, "not started: b c");
+    shell.fails("ottla topic describe c", "UNKNOWN_TOPIC");
+    shell.ok("ottla topic describe a b");
+    shell.ok("grep -o '`ottla [^`]*`' log | tr -d '`' | bash -e");
+    shell.fails("ottla topic describe b", "UNKNOWN_TOPIC");
+
+    shell.ok("ottla topic restore saved");
+    assert_eq!(
+        shell.ok("for topic in a b c; do ottla consume $topic --from earliest --until latest; done"),
+        "a\nb\nc\n"
+    );
+    assert!(shell.ok("ottla config get --topic c").contains("LogAppendTime"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_login_that_cannot_list_all_groups_is_warned() {
     let shell = Shell::start(&[
         ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
