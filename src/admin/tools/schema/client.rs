@@ -148,7 +148,8 @@ impl RegistryClient {
         parse(&self.send("GET", target, None).await?)
     }
 
-    /// Reads many targets with overlapping requests. Fails as a whole if the registry does not respond, or has a fault.
+    /// Reads many targets with overlapping requests. Fails as a whole if the registry does not respond, refuses the
+    /// login, or has a fault.
     pub(super) async fn get_all<T: DeserializeOwned>(&self, targets: Vec<String>) -> Result<Each<T>, ToolError> {
         Ok(self.get_bodies(targets).await?.into_iter().map(|body| parse(&body?)).collect())
     }
@@ -202,12 +203,12 @@ impl RegistryClient {
         }
     }
 
-    /// Returns the body of a successful answer, or the refusal of this one request. The outer error is a fault of the
-    /// registry, after which further requests are not worth their wait.
+    /// Returns the body of a successful answer, or the refusal of this one request. The outer error is a refused login
+    /// or a fault of the registry. Further requests would fail too, and many failed logins may lock the account.
     fn body_of(&self, answer: RegistryAnswer) -> Result<Result<Bytes, ToolError>, ToolError> {
         match answer.status {
             200..300 => Ok(Ok(answer.body)),
-            429 | 500.. => Err(self.refusal(answer.status, &answer.body)),
+            401 | 429 | 500.. => Err(self.refusal(answer.status, &answer.body)),
             _ => Ok(Err(self.refusal(answer.status, &answer.body))),
         }
     }

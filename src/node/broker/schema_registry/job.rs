@@ -149,8 +149,8 @@ impl Job {
         self.request.constant_answer(self).or_else(|| self.request.settled_answer(&view?.state, self).map(Ok))
     }
 
-    /// Evaluates the request on a separate thread. If the evaluation needs more memory than the budget can give it,
-    /// waits until enough is free, and starts again.
+    /// Evaluates the request, on a separate thread unless it only reads a setting. If the evaluation needs more memory
+    /// than the budget can give it, waits until enough is free, and starts again.
     pub async fn decide(self: &Arc<Self>, state: State) -> Result<Decision, Error> {
         let deadline = monotonic().plus(MEMORY_WAIT);
         loop {
