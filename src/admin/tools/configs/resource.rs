@@ -18,6 +18,9 @@ use crate::error::{self, ToolError};
 
 /// The maximum number of resources in one request that reads or changes configurations.
 pub const RESOURCES_PER_REQUEST: usize = 500;
+/// The maximum number of metadata records that one request should cause. Each topic, partition and changed key is one
+/// record. Kafka's controller refuses the whole request above 10,000.
+pub const RECORDS_PER_REQUEST: usize = 8_000;
 
 /// Values by key.
 pub type Configs = BTreeMap<String, String>;
