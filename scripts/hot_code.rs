@@ -11,8 +11,9 @@ use anyhow::{Context, Result, ensure};
 use checks::{paths, shell};
 
 const SCRIPT: &str = "src/cli/hot_code.ld";
-/// What ends a Rust symbol: `17h`, a hash of 16 digits, and `E`.
-const HASH_LENGTH: usize = 20;
+/// The parts of a Rust symbol that differ between builds, each with its first letters and its greatest length: the hash
+/// of a crate, and a reference to an earlier position in the symbol. Both end with `_`.
+const VARYING_PARTS: [(&str, usize); 2] = [("Cs", 14), ("B", 5)];
 
 /// Writes the script from files of `perf record`.
 pub fn write(profiles: &[PathBuf]) -> Result<()> {
@@ -40,28 +41,57 @@ fn own_symbol(line: &str) -> Option<&str> {
     if is_shared || is_address || symbol.contains('@') { None } else { Some(symbol) }
 }
 
-/// Returns the pattern of a function's section. It leaves out the hash, which differs between builds.
+/// Returns the pattern of a function's section, which also matches that function in other builds.
 fn section_pattern(symbol: &str) -> String {
     let symbol = symbol.split_once(".llvm.").map_or(symbol, |(name, _)| name);
-    match symbol.split_at_checked(symbol.len().saturating_sub(HASH_LENGTH)) {
-        Some((name, hash)) if hash.starts_with("17h") && hash.ends_with('E') => format!(".text.{name}17h*"),
-        _ => format!(".text.{symbol}"),
+    let mut pattern = String::from(".text.");
+    for piece in symbol.split_inclusive('_') {
+        match before_varying_part(piece) {
+            Some(start) => pattern.extend([start, "*_"]),
+            None => pattern.push_str(piece),
+        }
     }
+    pattern
+}
+
+/// If `piece` ends with a part that differs between builds, returns the piece up to that part's first letters. A name
+/// that only looks like such a part does no harm, because the pattern still matches it.
+fn before_varying_part(piece: &str) -> Option<&str> {
+    if !piece.ends_with('_') {
+        return None;
+    }
+    for (letters, max_length) in VARYING_PARTS {
+        let tail = piece.len().saturating_sub(max_length);
+        if let Some(at) = piece.get(tail..)?.find(letters) {
+            return Some(&piece[..tail + at + letters.len()]);
+        }
+    }
+    None
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    /// This fails if the compiler changes the form of its symbols. The committed script would then match nothing.
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn the_compilers_symbols_have_the_expected_form() {
+        let program = std::fs::read(std::env::current_exe().unwrap()).unwrap();
+        let mut symbols = program.split(|byte| *byte == 0).filter_map(|name| str::from_utf8(name).ok());
+        let pattern = ".text._RNvNtCs*_7scripts8hot_code15section_pattern";
+        assert!(symbols.any(|name| name.contains("15section_pattern") && section_pattern(name) == pattern));
+    }
+
     #[test]
     fn only_the_programs_functions_are_listed_and_without_their_hashes() {
         let report = "# Shared Object  Symbol\n\
-             ottla  [.] _ZN3net6reader4fill17h0123456789abcdefE.llvm.42\n\
+             ottla  [.] _RNvMNtCsjrHSEGnB3l9_3net6readerNtB2_6Reader7fill_up.llvm.42\n\
              ottla  [.] _rjem_malloc\n\
              ottla  [.] 0x0000000001a2b3c4\n\
              libc.so.6  [.] epoll_wait\n\
              [kernel.kallsyms]  [k] tcp_ack\n";
         let patterns = Vec::from_iter(report.lines().filter_map(own_symbol).map(section_pattern));
-        assert_eq!(patterns, [".text._ZN3net6reader4fill17h*", ".text._rjem_malloc"]);
+        assert_eq!(patterns, [".text._RNvMNtCs*_3net6readerNtB*_6Reader7fill_up", ".text._rjem_malloc"]);
     }
 }
