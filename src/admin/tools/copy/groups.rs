@@ -111,9 +111,11 @@ async fn with_offsets(
 
 /// Returns the groups that have offsets in `partitions`, which all belong to one topic.
 pub fn in_partitions(all: &[Committed], partitions: &BTreeSet<TopicPartition>) -> Vec<GroupOffsets> {
+    let (Some(first), Some(last)) = (partitions.first(), partitions.last()) else { return Vec::new() };
     let mut groups = Vec::new();
     for (group, offsets) in all {
-        let offsets = offsets.iter().filter(|(partition, offset)| partitions.contains(*partition) && **offset >= 0);
+        let offsets = offsets.range(first..=last);
+        let offsets = offsets.filter(|(partition, offset)| partitions.contains(*partition) && **offset >= 0);
         let offsets = Vec::from_iter(offsets.map(|(partition, offset)| (partition.partition.0, *offset)));
         if !offsets.is_empty() {
             groups.push(GroupOffsets { name: group.name.clone(), is_share: group.is_share(), offsets });
