@@ -22,6 +22,9 @@ const COLD: &str = "cold";
 const COLD_BYTES_PER_SECOND: f64 = 100e6;
 /// The size of the writes that are synced one after the other.
 const WRITTEN_BACK: u64 = 128 << 20;
+/// The average rate of those writes, which both brokers can keep up. As for the reader, the faster broker would
+/// otherwise load the disk more.
+const FLOOD_BYTES_PER_SECOND: f64 = 250e6;
 /// The least length of a round beside the flood. One stall delays all the requests that are due in it, so in a round of
 /// two seconds, a single stall of over 20 ms would decide the 99th percentile.
 const FLOOD_SECONDS: u64 = 10;
@@ -57,8 +60,10 @@ pub fn flood(node: &Running, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
             seconds = seconds.max(FLOOD_SECONDS);
         }
         round(node, seconds, &topics.next().unwrap_or_default(), "heavy write-back", sheet, &|topic| {
+            let watch = Stopwatch::start();
             let (_, bytes) = throughput::produce_into(&address, topic, &[1], WRITTEN_BACK)?;
             rustix::fs::sync();
+            pause::until(watch, Duration::from_secs_f64(bytes as f64 / FLOOD_BYTES_PER_SECOND));
             Ok(bytes)
         })
     })

@@ -116,7 +116,7 @@ pub static ALL: [Workload; 34] = [
         minutes: 4,
         brokers: Brokers::Node(beside::flood),
         about: "The writes of `latency`, while another client floods the disk: it writes 128 MiB at full speed, syncs\n\
-                all files, and starts again. A round has at least 10 seconds.",
+                all files, and starts again, at 250 MB/s on average. A round has at least 10 seconds.",
     },
     Workload {
         name: "throttled",
