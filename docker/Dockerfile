@@ -1,6 +1,6 @@
 # Two images with the same static program, for the architecture that they are built on or for (--platform).
-#   docker build -f docker/Dockerfile -t ottla:0.6.0 .                         the program and CA certificates
-#   docker build -f docker/Dockerfile --target kafka -t ottla-kafka:0.6.0 .    takes the place of apache/kafka
+#   docker build -f docker/Dockerfile -t ottla:0.7.0 .                         the program and CA certificates
+#   docker build -f docker/Dockerfile --target kafka -t ottla-kafka:0.7.0 .    takes the place of apache/kafka
 # The target `kerberos` is like `kafka`, with a program that is linked to Debian's libraries and has Kerberos.
 FROM docker.io/library/rust:1.100.1-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends musl-tools && rm -rf /var/lib/apt/lists/*

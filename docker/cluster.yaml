@@ -3,7 +3,7 @@
 # If the variable OTTLA_REGISTRY is set, they serve a schema registry at 127.0.0.1:8081, 8082 and 8083.
 # Kill one and see the others go on: docker compose -f docker/cluster.yaml kill ottla-2
 x-node: &node
-  image: ottla:0.6.0
+  image: ottla:0.7.0
   pull_policy: never
   stop_grace_period: 60s
 x-format: &format

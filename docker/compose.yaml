@@ -8,7 +8,7 @@ services:
     build:
       context: ..
       dockerfile: docker/Dockerfile
-    image: ottla:0.6.0
+    image: ottla:0.7.0
     command: >-
       serve
       --config=/server.properties

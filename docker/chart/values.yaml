@@ -1,6 +1,6 @@
 # docs/kubernetes.md explains these values. Those marked "Fixed" cannot change after the installation.
 
-# Required: the image built from docker/Dockerfile, with its tag or digest, such as registry.example.com/ottla:0.6.0.
+# Required: the image built from docker/Dockerfile, with its tag or digest, such as registry.example.com/ottla:0.7.0.
 image: ""
 imagePullPolicy: IfNotPresent
 # Names of Secrets.
