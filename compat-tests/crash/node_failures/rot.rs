@@ -20,6 +20,7 @@ use crate::kit::segments::segments;
 use crate::kit::tools::Tools;
 use crate::kit::{programs, topology};
 use crate::raw::{admin, split_batches};
+use crate::wait::eventually;
 
 const BROKERS: [i32; 3] = [1, 2, 3];
 /// A byte of a batch's base offset, length, leader epoch, CRC and records.
@@ -107,8 +108,10 @@ impl UnderLoad<'_> {
         self.connect_except(0)?.call(0, &request)?;
         let states = |all: &Partitions| Vec::from_iter(all.iter().filter(|it| it.0.0 == TOPIC).map(|it| it.1.clone()));
         self.wait_until("the broker is preferred", 0, |all| states(all).iter().all(|it| it.replicas == order))?;
-        programs::ottla(&["partition", "elect", "--topic", TOPIC, "-b", &self.nodes.server(1)?.node.address()], &[])?
-            .ok()?;
+        // The controller refuses to elect a restarted broker until the other brokers have reached it.
+        let address = self.nodes.server(1)?.node.address();
+        let elect = ["partition", "elect", "--topic", TOPIC, "-b", &address];
+        eventually("the broker is elected", || programs::ottla(&elect, &[])?.ok())?;
         self.wait_until("the broker leads", 0, |all| states(all).iter().all(|it| it.leader == id)).map(drop)
     }
 
