@@ -142,7 +142,8 @@ fn check_authorizer(config: &NodeConfig) -> Result<(), ConfigError> {
             name == ALLOW_EVERYONE && value.eq_ignore_ascii_case("false") && !file.contains_key(AUTHORIZER);
         if denies_by_default || (!is_in_force(config, name) && names_authorizer(name, value)) {
             return Err(ConfigError::Rule(format!(
-                "{name} has no effect, so every client could do everything: write {AUTHORIZER}={STANDARD_AUTHORIZER}"
+                "{name} has no effect, so every client could do everything: write {AUTHORIZER}={STANDARD_AUTHORIZER} \
+                 and add the nodes' own users to super.users"
             )));
         }
     }
