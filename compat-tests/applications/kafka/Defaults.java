@@ -183,7 +183,8 @@ public class Defaults {
         Counter(String name, String id, String stateDirectory) {
             super(name);
             this.id = id;
-            this.stateDirectory = stateDirectory;
+            // Two instances of Kafka Streams that create the same directory at once can fail.
+            this.stateDirectory = stateDirectory + "-" + id;
         }
 
         void run() {
