@@ -25,6 +25,8 @@ class Image:
             copy = self.files / library.lstrip("/")
             copy.parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(library, copy)
+        # Only the loader's cache leads to a library outside the standard folders, such as that of a newer GCC.
+        shutil.copy("/etc/ld.so.cache", self.files / "etc")
 
     def entrypoint(self, network: str, user: int, group: int, mounts: list[tuple[Path, str, bool]]) -> list[str]:
         """Creates a container's root, and returns the command that runs the program in it, without capabilities.

@@ -58,7 +58,9 @@ pub fn add(root: &Path, program: &Path, to: &str) -> Result<()> {
     let output = Command::new("ldd").arg(program).output().context("ldd cannot be run")?;
     // Ignore the exit status: ldd fails for a statically linked program, which has no libraries to copy.
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    for library in text.split_whitespace().filter(|word| word.starts_with('/')) {
+    let libraries = text.split_whitespace().filter(|word| word.starts_with('/'));
+    // Only the loader's cache leads to a library outside the standard folders, such as that of a newer GCC.
+    for library in libraries.chain(["/etc/ld.so.cache"]) {
         let copy = root.join(library.trim_start_matches('/'));
         std::fs::create_dir_all(copy.parent().context("a library's path has no parent folder")?)?;
         std::fs::copy(library, &copy).with_context(|| format!("cannot copy {library}"))?;
