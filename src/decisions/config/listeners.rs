@@ -109,7 +109,7 @@ fn protocol_named(name: &str, key: &str) -> Result<SecurityProtocol, ConfigError
 }
 
 /// Parses `key:value` pairs (`Csv.parseCsvMap`). They are split at the last colon, so that keys may be IPv6 addresses.
-/// The error for an entry without a colon mimics the Java `substring` exception that Kafka reports.
+/// The error for an entry without a colon mimics the `substring` exception that Kafka reports on Java 25.
 pub(crate) fn csv_map(key: &str, text: &str) -> Result<Vec<(String, String)>, ConfigError> {
     // Ignore trailing commas, as Java's `String.split` does.
     let text = text.trim_end_matches(|c: char| c == ',' || c.is_ascii_whitespace());
@@ -119,7 +119,7 @@ pub(crate) fn csv_map(key: &str, text: &str) -> Result<Vec<(String, String)>, Co
     let pair = |entry: &str| {
         let (name, value) = entry.rsplit_once(':').ok_or_else(|| {
             ConfigError::Rule(format!(
-                "Error parsing configuration property '{key}': begin 0, end -1, length {}",
+                "Error parsing configuration property '{key}': Range [0, -1) out of bounds for length {}",
                 entry.len()
             ))
         })?;
