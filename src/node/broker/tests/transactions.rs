@@ -10,6 +10,9 @@ use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::describe_transactions_response::TransactionState;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::txn_offset_commit_request::{
+    TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
+};
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Request, StrBytes};
 use model::batch::{BatchBuilder, BatchSettings, Batches};
@@ -110,6 +113,19 @@ impl Client {
             .with_topic_data(vec![topic.with_partition_data((0..PARTITIONS).map(partition).collect())]);
         let response = self.send(version, &request);
         response.responses[0].partition_responses.iter().map(|partition| partition.error_code).collect()
+    }
+
+    /// Commits an offset with TxnOffsetCommit v5, which also adds the group's partition to the transaction.
+    fn commit_offset(&mut self, producer: Producer, offset: i64) -> i16 {
+        let partition = TxnOffsetCommitRequestPartition::default().with_committed_offset(offset);
+        let topic = TxnOffsetCommitRequestTopic::default().with_name(text(TOPIC).into());
+        let request = TxnOffsetCommitRequest::default()
+            .with_transactional_id(text(ID).into())
+            .with_group_id(text("readers").into())
+            .with_producer_id(producer.id.into())
+            .with_producer_epoch(producer.epoch)
+            .with_topics(vec![topic.with_partitions(vec![partition])]);
+        self.send(5, &request).topics[0].partitions[0].error_code
     }
 
     /// Ends the transaction. Returns the producer id and epoch for the next transaction. EndTxn versions below 5 return
@@ -231,6 +247,27 @@ async fn a_transaction_may_follow_the_previous_one_immediately() {
             let errors = until(|| client.produce(12, producer, 0, "value"), is_final);
             assert_eq!(errors, [0; PARTITIONS as usize], "transaction {number}");
             producer = client.end(5, producer, true).unwrap();
+        }
+    })
+    .await;
+    node.stop().await.unwrap();
+}
+
+/// Spring's listeners begin each transaction with the offsets, and Java's producer sleeps for 100 ms before a retry.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn offsets_begin_a_transaction_right_after_a_commit_without_a_retry() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(&dir).await;
+    with_client(&node, |client| {
+        client.create_topic();
+        let find = FindCoordinatorRequest::default().with_coordinator_keys(vec![text("readers")]);
+        until(|| client.send(4, &find), |response| response.coordinators[0].error_code == 0);
+        let mut producer = client.init(5);
+        // The group coordinator may still be loading.
+        assert_eq!(until(|| client.commit_offset(producer, 0), |error| !is_retriable(*error)), 0);
+        for offset in 1..50 {
+            producer = client.end(5, producer, true).unwrap();
+            assert_eq!(client.commit_offset(producer, offset), 0, "offset {offset}");
         }
     })
     .await;

@@ -5,7 +5,8 @@ use std::time::Duration;
 use config::NodeConfig;
 use host::clock::{Instant, monotonic};
 
-/// The first pause. It doubles with each attempt.
+/// The first pause is short, because the coordinator often finishes within a millisecond. The pause doubles with each
+/// attempt, up to `add.partitions.to.txn.retry.backoff.ms`.
 const FIRST_BACKOFF: Duration = Duration::from_millis(1);
 
 pub struct Retries {

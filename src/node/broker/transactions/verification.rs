@@ -10,6 +10,7 @@ use model::{ErrorCode, ProducerIdAndEpoch, Sequence, TransactionCheck};
 use replicas::{MetadataCache, Partition};
 use wire::Context;
 
+use super::Retries;
 use super::add_partitions_to_txn_manager::AddPartitionsToTxnManager;
 
 /// The transactional batches of a request.
@@ -35,9 +36,25 @@ impl Verifier {
     }
 
     /// Verifies that the partitions belong to the producer's open transaction. If the request uses transaction version
-    /// 2, adds the partitions to the transaction instead. Asks the coordinator only about partitions on which the
-    /// transaction is not open yet.
+    /// 2, adds the partitions to the transaction instead.
+    ///
+    /// If the coordinator is still completing the previous transaction, the leader retries the addition for up to
+    /// `add.partitions.to.txn.retry.backoff.max.ms`. That is faster than a retry by the client, which first sleeps for
+    /// `retry.backoff.ms`, and then sends all its records or offsets again.
     pub async fn verify(&self, context: &Context, append: &TransactionalAppend) -> VerificationResults {
+        let mut retries = Retries::new(&self.metadata.config());
+        loop {
+            let results = self.verify_once(context, append).await;
+            let is_previous_ending = results.contains(&Err(ErrorCode::ConcurrentTransactions));
+            if !is_previous_ending || !context.lets_leaders_add_partitions() || retries.are_over() {
+                return results;
+            }
+            retries.pause().await;
+        }
+    }
+
+    /// Asks the coordinator only about partitions on which the transaction is not open yet.
+    async fn verify_once(&self, context: &Context, append: &TransactionalAppend) -> VerificationResults {
         let adds_partitions = context.lets_leaders_add_partitions();
         if !adds_partitions && !self.metadata.config().transactions.partition_verification_enable {
             return append.partitions.iter().map(|_| Ok(TransactionCheck::EpochOnly)).collect();

@@ -11,7 +11,7 @@ use wire::Context;
 
 use super::ProduceError;
 use crate::node::Node;
-use crate::transactions::{Retries, TransactionalAppend};
+use crate::transactions::TransactionalAppend;
 
 /// The verification result of each partition. The key is the partition's place in the request: its topic's position in
 /// the topic list, and its own position within that topic. Only partitions with transactional records have an entry.
@@ -27,13 +27,8 @@ impl VerifiedPartitions {
 }
 
 impl Node {
-    /// Verifies the partitions with transactional records.
-    ///
-    /// From Produce v12 on, the leader also adds the partitions to the transaction. If the coordinator is still
-    /// completing the previous transaction, the leader retries for up to `add.partitions.to.txn.retry.backoff.max.ms`.
-    /// Retrying on the leader is faster than having the client resend all its records. The coordinator usually finishes
-    /// in less than a millisecond, so the backoff starts at 1 ms and doubles up to
-    /// `add.partitions.to.txn.retry.backoff.ms`.
+    /// Verifies the partitions with transactional records. From Produce v12 on, the leader also adds the partitions to
+    /// the transaction.
     ///
     /// # Errors
     /// INVALID_PRODUCER_ID_MAPPING if the records come from several producers.
@@ -70,15 +65,7 @@ impl Node {
             (Some(_), false) => return Err(ErrorCode::InvalidProducerIdMapping),
         };
         let append = TransactionalAppend { transactional_id: transactional_id.to_owned(), producer, partitions };
-        let mut retries = Retries::new(&self.config());
-        let results = loop {
-            let results = self.transactions.verifier.verify(context, &append).await;
-            let is_previous_ending = results.contains(&Err(ErrorCode::ConcurrentTransactions));
-            if !is_previous_ending || !context.lets_leaders_add_partitions() || retries.are_over() {
-                break results;
-            }
-            retries.pause().await;
-        };
+        let results = self.transactions.verifier.verify(context, &append).await;
         let results = results.into_iter().map(|result| result.map_err(|error| produce_error(context, error)));
         verified.extend(positions.into_iter().zip(results));
         Ok(VerifiedPartitions(verified))
