@@ -69,6 +69,12 @@ impl Client {
         assert_eq!(created.topics[0].error_code, 0, "{created:?}");
     }
 
+    /// Waits until the group `readers` has a coordinator.
+    fn find_group_coordinator(&mut self) {
+        let find = FindCoordinatorRequest::default().with_coordinator_keys(vec![text("readers")]);
+        until(|| self.send(4, &find), |response| response.coordinators[0].error_code == 0);
+    }
+
     /// Initializes the producer, retrying until the coordinator has loaded and the previous transaction is complete.
     fn init(&mut self, version: i16) -> Producer {
         let find = FindCoordinatorRequest::default().with_key_type(1).with_coordinator_keys(vec![text(ID)]);
@@ -260,8 +266,7 @@ async fn offsets_begin_a_transaction_right_after_a_commit_without_a_retry() {
     let node = node(&dir).await;
     with_client(&node, |client| {
         client.create_topic();
-        let find = FindCoordinatorRequest::default().with_coordinator_keys(vec![text("readers")]);
-        until(|| client.send(4, &find), |response| response.coordinators[0].error_code == 0);
+        client.find_group_coordinator();
         let mut producer = client.init(5);
         // The group coordinator may still be loading.
         assert_eq!(until(|| client.commit_offset(producer, 0), |error| !is_retriable(*error)), 0);
@@ -281,8 +286,7 @@ async fn a_client_begins_a_transaction_right_after_a_commit_without_a_retry() {
     let node = node(&dir).await;
     with_client(&node, |client| {
         client.create_topic();
-        let find = FindCoordinatorRequest::default().with_coordinator_keys(vec![text("readers")]);
-        until(|| client.send(4, &find), |response| response.coordinators[0].error_code == 0);
+        client.find_group_coordinator();
         let producer = client.init(4);
         let add_offsets = AddOffsetsToTxnRequest::default()
             .with_transactional_id(text(ID).into())
