@@ -175,7 +175,7 @@ fn measure(node: &TwoDisks, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
 }
 
 /// Returns a group whose coordinator is this partition, modulo 50. The hash of one character is its code.
-fn group_of(partition: i32) -> String {
+pub fn group_of(partition: i32) -> String {
     char::from_u32(200 + partition.unsigned_abs()).unwrap_or_default().to_string()
 }
 

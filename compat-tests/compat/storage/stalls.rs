@@ -13,6 +13,7 @@ use crate::bench::Contender;
 use crate::bench::stall::{self, Client, Placed, TOPIC};
 use crate::crash::node_failures::state::{self, Partitions};
 use crate::crash::power::disk::Disk;
+use crate::kit::cluster::IDS;
 use crate::kit::{Cluster, Kind, Layout, Stopwatch, topology};
 use crate::pause;
 use crate::raw::{Connection, admin, frames};
@@ -65,7 +66,17 @@ impl Three {
                 all.len() == PARTITIONS as usize + 50 && in_sync(all)
             })?;
         }
+        three.wait_for_coordinators()?;
         Ok(three)
+    }
+
+    /// The members of these checks join only once, so no coordinator may still be loading.
+    fn wait_for_coordinators(&self) -> Result<()> {
+        let all = state::partitions(&mut self.connect(IDS[0])?)?;
+        for ((_, index), partition) in all.iter().filter(|((topic, _), _)| topic != TOPIC) {
+            admin::wait_for_coordinator(&mut self.connect(partition.leader)?, &stall::group_of(*index))?;
+        }
+        Ok(())
     }
 
     fn connect(&self, id: i32) -> Result<Connection> {
@@ -123,7 +134,7 @@ fn on_three_nodes(harness: &Harness, name: &str, dir: usize) -> Result<String> {
 /// The partitions get other leaders while the disk is frozen, and their replicas can lead again afterwards.
 fn hand_over(harness: &Harness, name: &str, dir: usize) -> Result<String> {
     let three = Three::start(harness, name, dir)?;
-    let controller = state::active_controller(&mut three.connect(crate::kit::cluster::IDS[0])?)?;
+    let controller = state::active_controller(&mut three.connect(IDS[0])?)?;
     let (id, disk) = three.disks.iter().find(|(id, _)| **id != controller).context("there is no node")?;
     let before = state::partitions(&mut three.connect(*id)?)?;
     let (affected, others): (Partitions, Partitions) =
