@@ -7,7 +7,7 @@ mod sources;
 
 use anyhow::Result;
 use checks::Tally;
-pub use sources::files;
+pub use sources::{files, raw_files};
 
 /// Prints all violations, one per line. Each rule counts as one check.
 ///

@@ -131,18 +131,27 @@ fn test(sources: &Path, bug: &Bug, package: &str, filter: &str) -> Result<Verdic
 
 /// Copies the sources to `target/planted`, and plants all bugs there. Returns the copy's folder.
 fn plant() -> Result<PathBuf> {
-    let stale = stale()?;
-    ensure!(stale.is_empty(), "{}", stale.join("\n"));
     let copy = paths::target()?.join("planted/sources");
-    for (path, mut text) in crate::tidy::files(|_| true)? {
-        for bug in bugs().filter(|bug| bug.file == path) {
-            ensure!(text.contains(bug.sound), "{} overlaps with another bug", bug.name);
-            let is_chosen = format!("std::env::var({VARIABLE:?}).is_ok_and(|it| it == {:?})", bug.name);
-            text = text.replace(bug.sound, &bug.broken.replace("PLANTED", &is_chosen));
-        }
-        write_if_changed(&copy.join(path), &text)?;
+    for (path, bytes) in files_with_bugs()? {
+        write_if_changed(&copy.join(path), &bytes)?;
     }
     Ok(copy)
+}
+
+/// Returns all files of the checkout, with the bugs planted. The tests need the binary files too.
+fn files_with_bugs() -> Result<Vec<(String, Vec<u8>)>> {
+    let stale = stale()?;
+    ensure!(stale.is_empty(), "{}", stale.join("\n"));
+    let mut files = crate::tidy::raw_files(|_| true)?;
+    for (path, bytes) in &mut files {
+        for bug in bugs().filter(|bug| bug.file == path) {
+            let text = str::from_utf8(bytes)?;
+            ensure!(text.contains(bug.sound), "{} overlaps with another bug", bug.name);
+            let is_chosen = format!("std::env::var({VARIABLE:?}).is_ok_and(|it| it == {:?})", bug.name);
+            *bytes = text.replace(bug.sound, &bug.broken.replace("PLANTED", &is_chosen)).into_bytes();
+        }
+    }
+    Ok(files)
 }
 
 fn build_simulation(sources: &Path) -> Result<PathBuf> {
@@ -159,10 +168,23 @@ fn build_simulation(sources: &Path) -> Result<PathBuf> {
 }
 
 /// Leaves an unchanged file alone, so that cargo does not compile it again.
-fn write_if_changed(path: &Path, text: &str) -> Result<()> {
-    if !std::fs::read_to_string(path).is_ok_and(|old| old == text) {
+fn write_if_changed(path: &Path, bytes: &[u8]) -> Result<()> {
+    if !std::fs::read(path).is_ok_and(|old| old == bytes) {
         path.parent().map(std::fs::create_dir_all).transpose()?;
-        std::fs::write(path, text)?;
+        std::fs::write(path, bytes)?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_copy_has_the_binary_files_that_tests_include() {
+        let path = "src/node/quorum/testdata/kafka-4.4.0-bootstrap.checkpoint";
+        let bytes = std::fs::read(paths::checkout().unwrap().join(path)).unwrap();
+        assert!(str::from_utf8(&bytes).is_err());
+        assert!(files_with_bugs().unwrap().contains(&(path.to_owned(), bytes)));
+    }
 }

@@ -120,15 +120,21 @@ fn matches(files: Vec<(String, String)>, words: &[&str]) -> Vec<String> {
     found
 }
 
-/// Returns the path and text of all matching files that git tracks or would track.
+/// Returns the path and text of those [`raw_files`] that are text.
 pub fn files(wanted: impl Fn(&str) -> bool) -> Result<Vec<(String, String)>> {
+    let as_text = |(path, bytes)| Some((path, String::from_utf8(bytes).ok()?));
+    Ok(raw_files(wanted)?.into_iter().filter_map(as_text).collect())
+}
+
+/// Returns the path and bytes of all matching files that git tracks or would track.
+pub fn raw_files(wanted: impl Fn(&str) -> bool) -> Result<Vec<(String, Vec<u8>)>> {
     let list =
         shell::output(shell::program("git", &["ls-files", "-z", "--cached", "--others", "--exclude-standard"])?)?;
     let mut files = Vec::new();
     for path in list.split('\0').filter(|path| !path.is_empty() && wanted(path)) {
-        // Ignore read errors, to skip binary files and deleted files that git still lists.
-        if let Ok(text) = std::fs::read_to_string(paths::checkout()?.join(path)) {
-            files.push((path.to_owned(), text));
+        // Ignore read errors, to skip deleted files that git still lists.
+        if let Ok(bytes) = std::fs::read(paths::checkout()?.join(path)) {
+            files.push((path.to_owned(), bytes));
         }
     }
     Ok(files)
