@@ -29,8 +29,16 @@ const INTEGRITY: &str =
 
 /// Options for `./configure`. With these, the build needs only compilers, OpenSSL, curl, zlib and zstd. Some tests also
 /// need RapidJSON, and are skipped without it.
-const CONFIGURE: &[&str] =
-    &["--enable-ssl", "--disable-gssapi", "--enable-curl", "--disable-lz4-ext", "--enable-zlib", "--enable-zstd"];
+const CONFIGURE: &[&str] = &[
+    "--enable-ssl",
+    "--disable-gssapi",
+    "--enable-curl",
+    "--disable-lz4-ext",
+    "--enable-zlib",
+    "--enable-zstd",
+    // RapidJSON 1.1.0 has an error in a template that nothing uses, and GCC would reject it.
+    "--CXXFLAGS=-Wno-template-body",
+];
 /// Directories and their `make` targets, in build order. The default targets are not used, because they build more than
 /// is needed.
 const MAKE: &[(&str, &str)] = &[("src", "librdkafka.a"), ("src-cpp", "librdkafka++.a"), ("tests", "test-runner")];
