@@ -146,7 +146,7 @@ pub const BUGS: &[Bug] = &[
         file: "src/decisions/controller/liveness/silence.rs",
         sound: "(is_claimed && partition.leader == id)",
         broken: "(is_claimed && !PLANTED && partition.leader == id)",
-        finder: Finder::Cluster("a task panics"),
+        finder: Finder::Cluster("a leader should keep a topic that it has claimed"),
     },
     Bug {
         name: "deposed-leader-acknowledges",
