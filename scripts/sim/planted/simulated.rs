@@ -83,7 +83,8 @@ pub const BUGS: &[Bug] = &[
         file: "src/io/storage/log/open/derived.rs",
         sound: "= &mut self.state.producers {",
         broken: "= &mut self.state.producers && (!PLANTED || batch.is_transactional()) {",
-        finder: Finder::Cluster("is duplicated"),
+        // A retry is appended again, so its first record follows a later one of the same producer.
+        finder: Finder::Cluster("is out of order"),
     },
     Bug {
         name: "compaction-counts-aborted-keys",
