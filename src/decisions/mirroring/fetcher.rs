@@ -175,12 +175,14 @@ impl Fetcher {
         match (outcome, patience) {
             (ReadOutcome::Answered(mut answers), _) => {
                 let has_batches = answers.values().any(|fetched| Batch::first(&fetched.records).is_ok());
-                for ticket in asked {
+                for (at, (ticket, offset, _)) in read.wanted.iter().enumerate() {
                     let fetched = answers.remove(&ticket.key).unwrap_or_default();
-                    // Only the first batch of a response is sure to fit. The other partitions are asked for again.
-                    let had_no_room = has_batches && fetched.error == 0 && Batch::first(&fetched.records).is_err();
-                    if !had_no_room {
-                        self.apply_if_current(ticket, Event::Read(fetched), inputs);
+                    let is_empty = fetched.error == 0 && Batch::first(&fetched.records).is_err();
+                    // Only the first batch of a response is sure to fit, so the other partitions are asked for again.
+                    // An earlier partition takes that place even if the source's remote storage never sends its batch.
+                    let may_lack_room = has_batches || (at > 0 && fetched.high_watermark > *offset);
+                    if !(is_empty && may_lack_room) {
+                        self.apply_if_current(*ticket, Event::Read(fetched), inputs);
                     }
                 }
             }

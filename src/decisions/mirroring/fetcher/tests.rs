@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use expect_test::{Expect, expect};
 use model::Offset;
 
-use super::{Lane, Place, ReadOutcome};
+use super::{Fetched, Lane, Place, ReadOutcome};
 use logs::Source;
-use world::{Work, World};
+use world::{Work, World, key};
 
 impl World {
     /// Returns a world whose partitions each have two records, which are copied.
@@ -348,6 +348,38 @@ fn a_healthy_copy_goes_on_after_three_empty_answers() {
         [0] Background: read Source
         [0] Background: read Source
         [0] Background: read Source
+        0 fits the source, which ends at 2
+    "#]]);
+}
+
+#[test]
+fn empty_answers_behind_another_partition_do_not_end_a_comparison() {
+    let mut world = World::copied(2);
+    let snapshot = world.sources.clone();
+    world.write(1, false);
+    world.run(|_| false);
+    world.transcript.clear();
+    world.reconnect(snapshot);
+    world.write(1, false);
+    world.go_on(|work| is_at(work, Place::Source));
+    for _ in 0..3 {
+        let empty = |index: usize| Fetched { high_watermark: world.sources[index].end(), ..Fetched::default() };
+        let answers = BTreeMap::from([(key(0), empty(0)), (key(1), empty(1))]);
+        world.end_read(world.find(Place::Source), ReadOutcome::Answered(answers));
+    }
+    world.run(|_| false);
+    world.check(expect![[r#"
+        0 is unproven
+        1 is unproven
+        [0, 1] Background: read Disk
+        0 has no problem
+        1 has no problem
+        [0, 1] Background: read Source
+        [0, 1] Background: read Source
+        [0, 1] Background: read Source
+        [1] Background: read Source
+        1 is marked at 3
+        1 fails: OtherRecords
         0 fits the source, which ends at 2
     "#]]);
 }
