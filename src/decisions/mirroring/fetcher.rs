@@ -178,8 +178,9 @@ impl Fetcher {
                 for (at, (ticket, offset, _)) in read.wanted.iter().enumerate() {
                     let fetched = answers.remove(&ticket.key).unwrap_or_default();
                     let is_empty = fetched.error == 0 && Batch::first(&fetched.records).is_err();
-                    // Only the first batch of a response is sure to fit, so the other partitions are asked for again.
-                    // An earlier partition takes that place even if the source's remote storage never sends its batch.
+                    // Only the first partition with records is sure to get a batch, so ask for the others again. Kafka
+                    // reserves that batch for a read of remote storage even if the read times out. So even a response
+                    // without any batch proves nothing about a later partition that has records at the offset.
                     let may_lack_room = has_batches || (at > 0 && fetched.high_watermark > *offset);
                     if !(is_empty && may_lack_room) {
                         self.apply_if_current(*ticket, Event::Read(fetched), inputs);

@@ -352,6 +352,7 @@ fn a_healthy_copy_goes_on_after_three_empty_answers() {
     "#]]);
 }
 
+/// The last record of partition 0 is in remote storage that hangs. Partition 1 was restored, and has another one.
 #[test]
 fn empty_answers_behind_another_partition_do_not_end_a_comparison() {
     let mut world = World::copied(2);
@@ -382,4 +383,17 @@ fn empty_answers_behind_another_partition_do_not_end_a_comparison() {
         1 fails: OtherRecords
         0 fits the source, which ends at 2
     "#]]);
+}
+
+#[test]
+fn empty_answers_count_for_all_partitions_whose_last_records_are_uncommitted() {
+    let mut world = World::copied(2);
+    world.reconnect(world.sources.clone());
+    world.go_on(|work| is_at(work, Place::Source));
+    for _ in 0..3 {
+        let empty = || Fetched { high_watermark: Offset(1), ..Fetched::default() };
+        let answers = BTreeMap::from([(key(0), empty()), (key(1), empty())]);
+        world.end_read(world.find(Place::Source), ReadOutcome::Answered(answers));
+    }
+    assert!(!world.running.iter().any(|work| is_at(work, Place::Source)), "{}", world.transcript);
 }
