@@ -70,6 +70,13 @@ pub struct Disk {
     pub(crate) read_errors: ReadErrors,
 }
 
+/// Returns how many syncs a queue runs at once. Each holds a file open that the cache cannot close, and clients may
+/// leave only a sixteenth of the open files to the node. So a queue takes at most a quarter of those.
+fn max_syncs() -> usize {
+    let affordable = usize::try_from(host::limits::open_files() / 64).unwrap_or(usize::MAX);
+    SYNCS.max(Turns::per_disk()).min(affordable.max(2))
+}
+
 impl Default for Disk {
     fn default() -> Self {
         let (has_chores, has_unflushed, has_new_high_watermarks, has_new_starts, has_damage) = Default::default();
@@ -77,8 +84,8 @@ impl Default for Disk {
         let write_back = WriteBack::default();
         Self {
             writes,
-            syncs: SyncQueue::new(SYNCS.max(Turns::per_disk())),
-            lone_syncs: SyncQueue::new(SYNCS.max(Turns::per_disk())),
+            syncs: SyncQueue::new(max_syncs()),
+            lone_syncs: SyncQueue::new(max_syncs()),
             precautions: SyncQueue::new(PRECAUTIONS),
             reads,
             write_back,

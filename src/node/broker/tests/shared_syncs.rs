@@ -90,3 +90,19 @@ fn a_short_flush_interval_is_kept() {
         assert_eq!(lab.fetch(1, "t"), (0, written));
     }
 }
+
+#[test]
+fn slow_syncs_of_many_logs_do_not_use_up_the_open_files() {
+    const PARTITIONS: i32 = 100;
+    let lab = Lab::start();
+    lab.create("t", PARTITIONS, &[1], &SYNCED);
+    lab.stop(1);
+    lab.node(1).limit_open_files(48);
+    lab.restart(1);
+    lab.world.run_for(30 * SECOND);
+    lab.node(1).set_disk_faults(syncs_of_up_to(40));
+    let request = produce("t", 0..PARTITIONS, -1, &batch(Default::default()));
+    let response = lab.call(1, 9, &request);
+    let errors = Vec::from_iter(response.responses[0].partition_responses.iter().map(|it| it.error_code));
+    assert_eq!(errors, [0; PARTITIONS as usize]);
+}
