@@ -70,8 +70,9 @@ pub struct Disk {
     pub(crate) read_errors: ReadErrors,
 }
 
-/// Returns how many syncs a queue runs at once. Each holds a file open that the cache cannot close, and clients may
-/// leave only a sixteenth of the open files to the node. So a queue takes at most a quarter of those.
+/// Returns how many syncs a queue runs at once. A running sync keeps a file open, even if the cache evicts it, and
+/// connections can take all but a sixteenth of the file descriptors. A queue may use a quarter of that reserve, which is
+/// 1/64 of the limit. It always gets two threads, so that one slow sync does not hold up all other logs.
 fn max_syncs() -> usize {
     let affordable = usize::try_from(host::limits::open_files() / 64).unwrap_or(usize::MAX);
     SYNCS.max(Turns::per_disk()).min(affordable.max(2))
