@@ -1,11 +1,13 @@
 //! Earlier releases of Ottla: their programs, and the data directories that they wrote.
 
 mod archive;
+pub mod automatic_minimum;
 mod contents;
 pub mod directories;
 mod epoch_headers;
 mod hole;
 pub mod incidents;
+pub mod kept_offsets;
 pub mod queues_and_tiers;
 pub mod schemas_and_mirrors;
 
@@ -33,6 +35,7 @@ pub const RELEASES: &[Release] = &[
     Release { format: 6, commit: "3bebff5decfcf68fb137759eb25bcd3d581073d9" },
     Release { format: 7, commit: "230e5cd99bbf26a713aa42d4bc40f00b583f4246" },
     Release { format: 8, commit: "6af1581f230d948a22ec884d1a59ec7aca3b26e5" },
+    Release { format: 9, commit: "fc172d30f88a6a996fbd096ced723b7a5f4dc43d" },
 ];
 
 /// The number of nodes of a stored cluster.
@@ -78,6 +81,11 @@ impl Release {
     /// Returns true if the release's archive has the directories of each [`incidents::Incident`].
     pub fn has_incidents(&self) -> bool {
         self.format >= 8
+    }
+
+    /// Returns true if the release's archive has the directories of [`automatic_minimum`] and of [`kept_offsets`].
+    pub fn has_safe_defaults(&self) -> bool {
+        self.format >= 9
     }
 
     /// Returns the release's `ottla`, which is built from the git history on first use.

@@ -10,8 +10,8 @@ from sandbox import HOME
 from support import expect, refused, run
 from traffic import Traffic
 
-# Ottla 0.6.0.
-COMMIT = "6af1581f230d948a22ec884d1a59ec7aca3b26e5"
+# Ottla 0.7.0.
+COMMIT = "fc172d30f88a6a996fbd096ced723b7a5f4dc43d"
 # Longer than a broker of this check takes to become ready by itself.
 DELAY = 15
 

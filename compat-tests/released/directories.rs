@@ -10,7 +10,7 @@ use anyhow::{Context, Result, ensure};
 
 use super::incidents::Incident;
 use super::schemas_and_mirrors::{self, SchemasAndMirrors};
-use super::{Release, Size, archive, contents, epoch_headers, hole, queues_and_tiers};
+use super::{Release, Size, archive, automatic_minimum, contents, epoch_headers, hole, kept_offsets, queues_and_tiers};
 use crate::differential::difference;
 use crate::kit::broker::{Broker, Node};
 use crate::kit::{Cluster, Kind, Layout, Stopwatch, cluster, port, programs, topology};
@@ -47,6 +47,15 @@ pub fn write_if_missing(release: &Release, dir: &Path) -> Result<()> {
             incident.write(release, &dir.join(incident.name()), &stored.join(incident.name()))?;
             folders.push(incident.name());
         }
+    }
+    if release.has_safe_defaults() {
+        automatic_minimum::write(
+            release,
+            &dir.join(automatic_minimum::FOLDER),
+            &stored.join(automatic_minimum::FOLDER),
+        )?;
+        kept_offsets::write(release, &dir.join(kept_offsets::FOLDER), &stored.join(kept_offsets::FOLDER))?;
+        folders.extend([automatic_minimum::FOLDER, kept_offsets::FOLDER]);
     }
     archive::pack(release, &stored, &folders)
 }
@@ -197,7 +206,7 @@ pub(super) fn folder_name(node: &Node) -> String {
     format!("node-{}", node.layout().node_id)
 }
 
-fn log_dir(node: &Node) -> Result<PathBuf> {
+pub(super) fn log_dir(node: &Node) -> Result<PathBuf> {
     node.log_dirs().pop().context("the node has no log directory")
 }
 

@@ -1,13 +1,15 @@
 //! The promise that what users stored with a release opens in every later one, and that a cluster upgrades node by node
 //! from the latest release.
 
+use std::path::Path;
+
 use anyhow::Result;
 
 use super::harness::Harness;
 use super::{Entry, Tier};
 use crate::crash::node_failures::upgrade;
 use crate::released::incidents::Incident;
-use crate::released::{RELEASES, Release, Size, directories};
+use crate::released::{RELEASES, Release, Size, automatic_minimum, directories, kept_offsets};
 
 pub fn entries() -> Vec<Entry> {
     let of = |release: &'static Release| {
@@ -38,7 +40,27 @@ pub fn entries() -> Vec<Entry> {
             entries.push(Entry::isolated_with(name, (release, incident), open_after).tier(Tier::Test));
         }
     }
+    for release in RELEASES.iter().filter(|release| release.has_safe_defaults()) {
+        let name = |what: &str| format!("released directories with {what}, format {}", release.format);
+        let minimum = (release, automatic_minimum::open as Open);
+        entries.push(
+            Entry::isolated_with(name("the automatic minimum and a backup"), minimum, open_with).tier(Tier::Test),
+        );
+        // This check preloads a library, which works only on Linux.
+        let offsets = (release, kept_offsets::open as Open);
+        entries.push(Entry::isolated_with(name("kept offsets"), offsets, open_with).tier(Tier::Ci));
+    }
     entries.into_iter().map(|entry| entry.needs(&[])).collect()
+}
+
+/// Opens a folder of a release's archive in a directory.
+type Open = fn(&Release, &Path) -> Result<String>;
+
+fn open_with(harness: &Harness, name: &str, (release, open): (&'static Release, Open)) -> Result<String> {
+    if harness.options.record {
+        directories::write_if_missing(release, &harness.folder(name)?)?;
+    }
+    open(release, &harness.folder(name)?)
 }
 
 fn open_after(harness: &Harness, name: &str, (release, incident): (&'static Release, Incident)) -> Result<String> {
