@@ -106,6 +106,8 @@ pub struct Controller {
     periodic: periodic_tasks::PeriodicTasks,
     partition_quota: partition_quota::PartitionQuota,
     reports: recovery::Reports,
+    /// How long a partition [waits for its last leader](last_leader).
+    last_leader_wait_ms: i64,
     missing_replicas: missing_replicas::MissingReplicas,
     nodes_by_defaults: rules::NodesByDefaults,
 }
@@ -125,6 +127,7 @@ impl Controller {
             periodic,
             partition_quota,
             reports,
+            last_leader_wait_ms: model::LAST_LEADER_WAIT_MS,
             missing_replicas,
             nodes_by_defaults,
         }

@@ -50,7 +50,7 @@ pub(crate) enum Election {
     Preferred,
     /// As [`Election::Online`], but elects any live replica as a last resort, unless there are logs to compare.
     Unclean,
-    /// As [`Election::Online`], with the last resort that `recovery.rs` has chosen.
+    /// As [`Election::Online`], but does not wait for the last leader, and has a last resort that the caller has chosen.
     Chosen { leader: NodeId, is_safe: bool },
 }
 

@@ -35,19 +35,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use machine::EventContext;
 use metadata::records::PartitionChangeRecord;
 use metadata::{Image, Partition, Record, Topic};
-use model::{NodeId, Offset, PartitionIndex, TopicId};
+use model::{LogSummary, NodeId, Offset, PartitionIndex, TopicId};
 use sorting::Collect as _;
 
 use self::cases::{Case, When};
 use self::evidence::Evidence;
+use self::memory::Memories;
 #[cfg(test)]
 pub(crate) use self::memory::Memory;
-use self::memory::{Memories, PendingElection};
 use crate::brokers::check_epoch;
 use crate::partition_change::{Election, PartitionChange, is_replica_online};
 use crate::sessions::Elapsed;
 use crate::topics::MAX_RECORDS;
-use crate::{BrokerReport, Controller, Decision, Reply, last_leader};
+use crate::{BrokerReport, Controller, Decision, Reply};
 
 type Key = (TopicId, PartitionIndex);
 
@@ -99,6 +99,29 @@ impl Reports {
         self.by_broker.keys().copied().filter(is_low).collect_set()
     }
 
+    /// Returns the log that a broker has reported for a leaderless partition.
+    fn log_of(&self, image: &Image, broker: NodeId, key: Key, partition: &Partition) -> Option<&LogSummary> {
+        let (epoch, log) = self.of(image, broker)?.leaderless.get(&key)?;
+        // A report from an earlier epoch may be outdated. One from the current epoch is still valid, because a log does
+        // not change while there is no leader.
+        if *epoch != partition.leader_epoch {
+            return None;
+        }
+        Some(log)
+    }
+
+    /// Returns the eligible leader replicas that are running, and have reported a log without a loss.
+    fn running_eligible(&self, image: &Image, key: Key, partition: &Partition) -> Vec<NodeId> {
+        let mut eligible = Vec::new();
+        for id in running(image, partition) {
+            let is_whole = self.log_of(image, id, key, partition).is_some_and(|log| !log.is_short());
+            if is_whole && partition.elr.contains(&id) {
+                eligible.push(id);
+            }
+        }
+        eligible
+    }
+
     /// Chooses the replica to elect. Returns `None` until all running replicas have reported.
     pub(crate) fn choose(
         &self,
@@ -109,23 +132,14 @@ impl Reports {
     ) -> Option<Choice> {
         let mut logs = Vec::new();
         for id in running(image, partition) {
-            let (epoch, log) = self.of(image, id)?.leaderless.get(&key)?;
-            // A report from an earlier epoch may be outdated. One from the current epoch is still valid, because a log
-            // does not change while there is no leader.
-            if *epoch != partition.leader_epoch {
-                return None;
-            }
-            logs.push((id, log));
+            logs.push((id, self.log_of(image, id, key, partition)?));
         }
         let evidence = Evidence::new(partition, min_isr, logs, self.memories.of(key));
         let (leader, covers_all) = evidence.most_complete()?;
         let best = evidence.log_of(leader)?;
         let covers_reported_commits = covers_all || evidence.covers_last_leader(best);
         let is_complete = covers_reported_commits && !evidence.may_find_lost_end(best);
-        let mut case = Case::of(&evidence, is_complete);
-        if case == Case::Proven && last_leader::awaited(image, None, (key.0, partition), &partition.elr).is_some() {
-            case = Case::EligibleIsDown;
-        }
+        let case = Case::of(&evidence, is_complete);
         Some(Choice {
             leader,
             case,
@@ -175,7 +189,14 @@ impl Controller {
     /// election has to wait.
     fn recover(&mut self, image: &Image, now: Elapsed, key: Key) -> Option<(PartitionChangeRecord, String)> {
         let (topic, partition) = find(image, key)?;
-        if partition.leader != NodeId::NONE || !compares_logs(image, partition) {
+        if partition.leader != NodeId::NONE {
+            return None;
+        }
+        let eligible = self.reports.running_eligible(image, key, partition);
+        if partition.isr.is_empty() && !eligible.is_empty() {
+            return self.elect_eligible(image, now, (topic, key.1, partition), &eligible);
+        }
+        if !compares_logs(image, partition) {
             return None;
         }
         if let Some(pending) = &mut self.reports.memories.of_mut(key).pending {
@@ -187,8 +208,7 @@ impl Controller {
             return None;
         }
 
-        let first = PendingElection { leaderless_epoch: partition.leader_epoch, since: now, required_start: None };
-        let pending = self.reports.memories.of_mut(key).pending.get_or_insert(first);
+        let pending = self.reports.memories.pending_election(key, partition, now);
         if choice.when == When::AfterWait && now - pending.since < self.config.node.healing.leader_recovery_wait_ms {
             return None;
         }

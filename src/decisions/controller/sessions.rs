@@ -164,6 +164,11 @@ impl BrokerSessions {
         session.may_shut_down || session.liveness.proves_restart() || is_silent
     }
 
+    /// Returns the time at which this controller first saw the broker's current incarnation as unfenced.
+    pub(crate) fn unfenced_at(&self, broker: NodeId) -> Option<Elapsed> {
+        self.brokers.get(&broker)?.unfenced_at
+    }
+
     /// Returns whether the broker has sent a heartbeat to this active controller.
     pub(crate) fn has_sent_heartbeat(&self, broker: NodeId) -> bool {
         self.brokers.get(&broker).is_some_and(|session| session.has_sent_heartbeat)

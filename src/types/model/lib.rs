@@ -31,7 +31,7 @@ pub use api_error::ApiError;
 pub use duration::{in_time_unit, rough_duration};
 pub use early_removal::may_leave_isr_early;
 pub use error::ErrorCode;
-pub use handover::HANDOVER_WAIT_MS;
+pub use handover::{HANDOVER_WAIT_MS, LAST_LEADER_WAIT_MS};
 pub use ids::{ClusterId, DirectoryId, TopicId, Uuid};
 pub use internal_topic::InternalTopic;
 pub use log_summary::{LogSummary, Origin};

@@ -10,8 +10,7 @@ pub(super) enum Case {
     /// The log has every committed record that has reached a disk, and no replica is in sync or eligible.
     Synced,
     /// The most complete log has every committed record that has reached a disk. But an eligible replica is down. It
-    /// may have further committed records, which the other replicas lost before they had synced them. Or it is the last
-    /// leader, and is [awaited](crate::last_leader) for the records that it acknowledged with acks=1.
+    /// may have further committed records, which the other replicas lost before they had synced them.
     EligibleIsDown,
     /// The controller has deposed the leader, because a follower refused to truncate committed records. Both replicas
     /// have since reported their logs. The most complete log is then elected even without proof that it has all

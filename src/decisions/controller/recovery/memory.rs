@@ -74,6 +74,12 @@ impl Memories {
         self.partitions.entry(key).or_default()
     }
 
+    /// Returns the election that a leaderless partition is waiting for. If there is none yet, its wait begins `now`.
+    pub(crate) fn pending_election(&mut self, key: Key, partition: &Partition, now: Elapsed) -> &mut PendingElection {
+        let first = PendingElection { leaderless_epoch: partition.leader_epoch, since: now, required_start: None };
+        self.of_mut(key).pending.get_or_insert(first)
+    }
+
     /// Call this before each event. The first call notes, for every partition, the replicas that are neither in sync
     /// nor eligible. A controller that has just become active does not know the partitions' past. So it must assume
     /// that these replicas have missed records that were committed under a lower `min.insync.replicas`, or by other

@@ -1,4 +1,4 @@
-//! Under the automatic minimum ISR, a partition waits for the leader that has stopped last.
+//! A partition waits for the leader that has stopped last, but only for 30 seconds.
 
 use metadata::records::BrokerFeature;
 use model::{LeaderEpoch, LogSummary, NodeId, Offset};
@@ -13,6 +13,19 @@ fn start(script: &mut Script, broker: i32) {
     send_heartbeat(script, broker);
 }
 
+/// Registers a new incarnation of a broker after a clean stop. Without `sends_reports`, it runs Apache Kafka.
+fn register_again(script: &mut Script, broker: i32, sends_reports: bool) {
+    let request = if sends_reports { registration_with_reports(broker) } else { registration(broker) };
+    let previous_epoch = heartbeat(script, broker).epoch;
+    send(script, "", Event::RegisterBroker(RegisterBroker { incarnation: id(77), previous_epoch, ..request }));
+}
+
+fn registration_with_reports(broker: i32) -> RegisterBroker {
+    let mut request = registration(broker);
+    request.features.push(BrokerFeature { name: REPORTS_FEATURE.into(), ..Default::default() });
+    request
+}
+
 fn stop(script: &mut Script, broker: i32) {
     for _ in 0..2 {
         let request = BrokerHeartbeat { want_shut_down: true, ..heartbeat(script, broker) };
@@ -23,9 +36,11 @@ fn stop(script: &mut Script, broker: i32) {
 
 /// Lets the sessions of the stopped brokers end, and the wait of a comparison too.
 fn pass_time(script: &mut Script) {
-    let image = script.shard.latest();
-    let running = Vec::from_iter((1..=3).filter(|id| image.is_active(NodeId(*id))));
-    pass_seconds(script, 20, &running);
+    pass_seconds(script, 20, &running(script));
+}
+
+fn running(script: &Script) -> Vec<i32> {
+    Vec::from_iter((1..=3).filter(|id| script.shard.latest().is_active(NodeId(*id))))
 }
 
 fn leader(script: &Script, topic: &str) -> i32 {
@@ -36,9 +51,7 @@ fn leader(script: &Script, topic: &str) -> i32 {
 fn new_cluster() -> Script {
     let mut script = founded(1);
     for broker in 1..=3 {
-        let mut request = registration(broker);
-        request.features.push(BrokerFeature { name: REPORTS_FEATURE.into(), ..Default::default() });
-        send(&mut script, "", Event::RegisterBroker(request));
+        send(&mut script, "", Event::RegisterBroker(registration_with_reports(broker)));
         send_heartbeat(&mut script, broker);
     }
     script
@@ -55,14 +68,17 @@ fn with_a_lone_leader() -> Script {
     script
 }
 
-/// Brokers 2 and 3 report intact logs, until the comparison has waited long enough.
-fn compare_logs(script: &mut Script) {
+/// The running brokers report intact logs now, and then once a second.
+fn report_for(script: &mut Script, seconds: usize) {
     let epochs = vec![(LeaderEpoch(0), Offset(0))];
     let log = LogSummary { end: Offset(5), epochs, intact_min_isr: Some(2), ..LogSummary::default() };
-    for _ in 0..2 {
-        pass_time(script);
-        report_log(script, 2, log.clone());
-        report_log(script, 3, log.clone());
+    for second in 0..=seconds {
+        if second > 0 {
+            pass_seconds(script, 1, &running(script));
+        }
+        for broker in running(script) {
+            report_log(script, broker, log.clone());
+        }
     }
 }
 
@@ -71,7 +87,7 @@ fn after_all_have_stopped_and_two_have_returned() -> Script {
     stop(&mut script, 1);
     start(&mut script, 2);
     start(&mut script, 3);
-    compare_logs(&mut script);
+    report_for(&mut script, 20);
     script
 }
 
@@ -102,7 +118,7 @@ fn a_leader_that_returns_without_its_directory_is_not_awaited() {
 fn an_unregistered_leader_is_not_awaited() {
     let script = &mut after_all_have_stopped_and_two_have_returned();
     send(script, "", Event::UnregisterBroker(NodeId(1)));
-    compare_logs(script);
+    report_for(script, 0);
     assert_eq!(leader(script, "t"), 2);
 }
 
@@ -130,14 +146,46 @@ fn a_running_eligible_replica_replaces_a_leader_that_crashes_but_none_that_stops
 }
 
 #[test]
-fn a_minimum_that_somebody_has_set_has_the_elections_of_kafka() {
-    for owner in ["", "t"] {
+fn the_wait_ends_after_30_seconds_whoever_has_set_the_minimum() {
+    for (owner, returning) in [(None, &[2, 3][..]), (None, &[2]), (Some(""), &[2, 3]), (Some("t"), &[2])] {
         let script = &mut with_a_lone_leader();
-        set_minimum(script, owner, Some("2"));
+        if let Some(owner) = owner {
+            set_minimum(script, owner, Some("2"));
+        }
         stop(script, 1);
-        start(script, 2);
-        assert_eq!(leader(script, "t"), 2, "{owner:?}");
+        returning.iter().for_each(|broker| start(script, *broker));
+        report_for(script, 29);
+        assert_eq!(leader(script, "t"), -1, "{owner:?} {returning:?}");
+        report_for(script, 2);
+        let elected = partition(script.shard.latest(), "t", 0);
+        assert_eq!((elected.leader, elected.recovering), (NodeId(2), false), "{owner:?} {returning:?}");
     }
+}
+
+#[test]
+fn the_wait_counts_only_while_an_eligible_replica_runs() {
+    let script = &mut with_a_lone_leader();
+    stop(script, 1);
+    start(script, 3);
+    report_for(script, 40);
+    start(script, 2);
+    report_for(script, 20);
+    stop(script, 2);
+    register_again(script, 2, true);
+    send_heartbeat(script, 2);
+    report_for(script, 28);
+    assert_eq!(leader(script, "t"), -1);
+    report_for(script, 3);
+    assert_eq!(leader(script, "t"), 2);
+}
+
+#[test]
+fn a_partition_with_a_replica_on_kafka_does_not_wait() {
+    let script = &mut with_a_lone_leader();
+    stop(script, 1);
+    register_again(script, 3, false);
+    start(script, 2);
+    assert_eq!(leader(script, "t"), 2);
 }
 
 #[test]
@@ -150,6 +198,6 @@ fn a_leader_is_not_awaited_after_a_crash_of_all() {
         restart(script, broker, 100 + broker as u8, false);
         send_heartbeat(script, broker);
     }
-    compare_logs(script);
+    report_for(script, 11);
     assert_eq!(leader(script, "t"), 2);
 }

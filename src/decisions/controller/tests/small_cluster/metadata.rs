@@ -69,6 +69,7 @@ impl Metadata {
         let script = if bounds.has_elr { kit::cluster(0) } else { kit::old_cluster(0, KAFKA_3_9) };
         // The search decides how long an election waits for a broker.
         let controller = Rc::new(RefCell::new(kit::machine_with("ottla.leader.recovery.wait.ms=0\n")));
+        controller.borrow_mut().last_leader_wait_ms = 0;
         let mut quorum = Quorum {
             controller,
             image: script.shard.latest().clone(),
