@@ -9,6 +9,7 @@
 //! the indexes and never wait for a write. `view.rs` has what readers see of the log, and only `change.rs` moves the
 //! log start offset.
 
+mod acknowledged;
 mod append;
 mod change;
 mod cleaner;
@@ -123,6 +124,7 @@ pub struct Log {
     config: ArcSwap<LogConfig>,
     view: View,
     head_file: HeadFile,
+    acknowledged: acknowledged::Acknowledged,
     epochs: LeaderEpochs,
     producers: ProducerState,
     writer: Mutex<Writer>,

@@ -303,6 +303,7 @@ impl LeaderFetcher {
         let now = host::clock::now();
         let high_watermark = partition.log().high_watermark();
         let end_before = partition.log().end_offset();
+        let acknowledged_end = partition.log().acknowledged_end();
         let is_compacted = matches!(cut, Cut::Compacted(_));
         let (target, result) = match cut {
             Cut::At(offset) | Cut::Compacted(offset) => (offset, partition.truncate_to(epoch, offset, now)),
@@ -316,10 +317,10 @@ impl LeaderFetcher {
                         partition = %partition.id, leader = %self.node, to = %target, %high_watermark,
                         "log truncated: these offsets cannot be compared with the leader's compacted log"
                     );
-                    truncation::count(local, partition, end_before, high_watermark);
+                    truncation::count(local, partition, end_before, high_watermark..acknowledged_end);
                 } else {
                     self.report_truncation(partition, target, high_watermark);
-                    truncation::count(local, partition, end_before, log.end_offset());
+                    truncation::count(local, partition, end_before, log.end_offset()..acknowledged_end);
                 }
                 local.doubts.check(partition, epoch);
                 let (end, last_epoch) = (log.end_offset(), log.latest_epoch());

@@ -70,7 +70,7 @@ fn dump_file(path: &Path, args: &DumpArgs, output: &mut Output) -> io::Result<bo
     let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     let base = inspect::parse_file_name(name).map_or(Offset(0), |(offset, _)| offset);
     match path.extension().and_then(|extension| extension.to_str()) {
-        Some("log" | "checkpoint") => return dump_batches(path, args, output),
+        Some("log" | "checkpoint" | "aside") => return dump_batches(path, args, output),
         Some("index") => output.lines(inspect::offset_index(path, base)?)?,
         Some("timeindex") => output.lines(inspect::time_index(path, base)?)?,
         Some("txnindex") => output.lines(inspect::aborted_txns(path)?)?,

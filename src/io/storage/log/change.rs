@@ -80,6 +80,7 @@ impl Log {
     /// in between, because only its leader knows whether they have records.
     ///
     /// If committed records are removed, they are saved in `*.aside` files, and [`Log::lost_end`] reports the loss.
+    /// Records below [`Log::acknowledged_end`] are saved too.
     ///
     /// # Errors
     /// [`StorageError::Corrupt`] if the segment with `offset` is damaged. If the log is still online, the truncation
@@ -186,6 +187,7 @@ impl Log {
     /// Shows readers a log whose records from `cut` on are gone, with its leader epochs and its producer state.
     fn publish_cut(&self, cut: Offset, epochs: EpochCache, producers: Producers, change: impl FnOnce(&mut Shape)) {
         self.durability.lower_recovery_point(cut);
+        self.acknowledged.truncate(cut);
         self.producers.replace_during(producers, || {
             let mut published = self.epochs.write();
             *published = epochs;

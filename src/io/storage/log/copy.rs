@@ -160,6 +160,7 @@ impl Log {
         self.flush(self.end_offset())?;
         self.compaction().copy_checkpoint(current);
         self.inherit_head(current.head())?;
+        self.note_acknowledged(current.acknowledged_end(), true);
         self.is_leading.store(current.is_leading.load(Ordering::Acquire), Ordering::Release);
         let highest_remote = *current.highest_remote.lock();
         *self.highest_remote.lock() = highest_remote;

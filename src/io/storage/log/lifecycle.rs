@@ -40,6 +40,7 @@ impl Log {
         active.complete_indexes()?;
         active.trim()?;
         self.write_head_if_changed()?;
+        self.write_acknowledged(writer)?;
         if self.durability.has_checkpoints() {
             SegmentList::of_closed(&self.view.segments(), self.damage.has_gap_file()).write(&self.partition_dir)?;
         }

@@ -210,6 +210,7 @@ impl Log {
         let may_have_gaps = options.is_compacted_without_checkpoint();
         let checkpointed_start = options.log_start;
         let log = Self::assemble(options, partition_dir, topic_id, loaded, now)?;
+        log.acknowledged.load(&log.partition_dir, log.end_offset())?;
         if log.lost_end().is_some() && !log.config().is_replicated {
             // This log has lost its newest records, so its directory may have been restored from a backup, with records
             // that were deleted since. No other replica can tell it about those deletions, so apply the log start
@@ -286,6 +287,7 @@ impl Log {
             topic_id: topic_id.map(OnceLock::from).unwrap_or_default(),
             view: View::new(Shape { head, segments: loaded.segments.into(), end }, options.high_watermark),
             head_file: HeadFile::new(durable_head),
+            acknowledged: Default::default(),
             epochs: LeaderEpochs::new(loaded.epochs, loaded.epochs_changed),
             producers,
             writer: Mutex::new(Writer {

@@ -6,6 +6,7 @@ use std::path::Path;
 use host::fs::{DirEntryInfo, File};
 use model::Offset;
 
+use super::acknowledged::ACKNOWLEDGED_FILE;
 use super::damage::{GAP_FILE, REPLAYED_HOLES};
 use super::error::is_corruption;
 use super::files::{self, CLEANED, DELETED, LOG, SNAPSHOT, SWAP};
@@ -29,8 +30,8 @@ pub(super) fn tidy(dir: &Path) -> io::Result<Vec<DirEntryInfo>> {
     // Remove the `.swap` files of an incomplete swap first, and the `.cleaned` files afterwards. In the other order, a
     // crash in between would leave only `.swap` files, which look like a complete swap.
     removed.extend(named(CLEANED));
-    let is_kept =
-        |name: &str| name.ends_with(KEPT) || [GAP_FILE, HEAD_FILE, REPLAYED_HOLES, SEGMENT_LIST].contains(&name);
+    let own_files = [ACKNOWLEDGED_FILE, GAP_FILE, HEAD_FILE, REPLAYED_HOLES, SEGMENT_LIST];
+    let is_kept = |name: &str| name.ends_with(KEPT) || own_files.contains(&name);
     removed.extend(named(DELETED).filter(|entry| !is_kept(&entry.name)));
     if swaps.is_empty() && removed.is_empty() {
         return Ok(found);

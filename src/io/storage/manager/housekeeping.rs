@@ -242,6 +242,7 @@ impl LogManager {
     fn checkpoint_high_watermarks(&self, dir: &Arc<LogDir>) {
         if dir.disk().has_new_high_watermarks.take() {
             self.for_logs(dir, Log::has_unstored_epochs, |log, _| log.store_epochs());
+            self.for_logs(dir, Log::has_unstored_acknowledged, |log, _| log.store_acknowledged());
             if dir.is_online() {
                 let _ = self.write_checkpoint(dir, checkpoints::HIGH_WATERMARK);
             }

@@ -23,6 +23,7 @@ mod grey_failures;
 mod hangs;
 mod healing;
 mod lab;
+mod last_leaders;
 mod leases;
 mod lone_leaders;
 mod names;

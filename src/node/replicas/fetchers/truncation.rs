@@ -1,6 +1,7 @@
 //! Carries out a leader's order to truncate. If the order would drop committed records that the election of another
 //! leader could save, the follower objects instead (`doubts.rs`).
 
+use std::ops::Range;
 use std::time::Duration;
 
 use host::troubles::Trouble;
@@ -74,22 +75,24 @@ fn kind_of(partition: &Partition) -> LogKind {
     }
 }
 
-/// Counts the offsets that a truncation has dropped, for the metrics. Also warns in `ottla cluster health` if this
-/// broker had acknowledged any of these records with acks=1 or acks=0. The warning covers only offsets from `lost_from`
-/// on.
-pub(super) fn count(local: &LocalReplicas, partition: &Partition, end_before: Offset, lost_from: Offset) {
-    local.metrics.truncated_offsets.add(u64::try_from(end_before.0 - partition.log().end_offset().0).unwrap_or(0));
-    let acknowledged = partition.take_lost_acknowledgements();
-    let lost = acknowledged.start.max(lost_from)..acknowledged.end;
+/// Counts the offsets that a truncation has dropped, for the metrics. Also warns in `ottla cluster health` if any of them
+/// are among the offsets that this broker had `acknowledged` with acks=1 or acks=0. The log has set those records aside.
+pub(super) fn count(local: &LocalReplicas, partition: &Partition, end_before: Offset, acknowledged: Range<Offset>) {
+    let log = partition.log();
+    local.metrics.truncated_offsets.add(u64::try_from(end_before.0 - log.end_offset().0).unwrap_or(0));
+    let lost = acknowledged.start.max(log.end_offset())..acknowledged.end;
     if lost.is_empty() {
         return;
     }
+    // The new `*.aside` files must not make the next start believe that the log has lost committed records.
+    local.logs.note_repaired(&partition.id);
     let first = lost.start;
     let last = lost.end.plus(-1);
     tracing::warn!(partition = %partition.id, %first, %last, "dropped records with acks=1 or acks=0 that the next leader lacks");
-    let cause = match lost.end.0 - first.0 {
+    let offsets = match lost.end.0 - first.0 {
         1 => format!("1 offset, from {first} to {last}"),
         count => format!("{count} offsets, from {first} to {last}"),
     };
+    let cause = format!("{offsets}, set aside in {}", log.dir().join("*.aside").display());
     Trouble::LostAcks.recurs(&partition.id, cause, HALF_OF_WARNING);
 }

@@ -1,6 +1,5 @@
 //! What a leader does about its [contact](crate::contacts) with the voters and its followers.
 
-use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
 
@@ -18,15 +17,12 @@ pub(super) struct Contact {
     /// voters have promised not to replace it early (its lease). The lease may last longer. The value is cached here so
     /// that most appends need no broker-wide lock.
     leased_until: AtomicI64,
-    /// The end offset of the last records that this process has acknowledged *alone*, that is, without waiting for them
-    /// to be committed.
-    acknowledged_alone: AtomicI64,
     is_cut_off: AtomicBool,
 }
 
 impl Default for Contact {
     fn default() -> Self {
-        Self { leased_until: i64::MIN.into(), acknowledged_alone: 0.into(), is_cut_off: false.into() }
+        Self { leased_until: i64::MIN.into(), is_cut_off: false.into() }
     }
 }
 
@@ -49,17 +45,6 @@ impl Partition {
         let until = self.brokers.contacts.lease.lock().claim(self.topic_id, now).min(now.plus_ms(RENEWAL_MS));
         self.contact.leased_until.store(until.0, Relaxed);
         now < until
-    }
-
-    pub(super) fn note_acknowledged_alone(&self, end: Offset) {
-        self.contact.acknowledged_alone.fetch_max(end.0, Relaxed);
-    }
-
-    /// Returns the offsets that a truncation has dropped although this broker may have acknowledged them with acks=1 or
-    /// acks=0. They run from the new log end offset to the end of the last such write. Call this after the truncation.
-    pub(crate) fn take_lost_acknowledgements(&self) -> Range<Offset> {
-        let end = self.log().end_offset();
-        end..Offset(self.contact.acknowledged_alone.fetch_min(end.0, Relaxed))
     }
 
     /// Returns true if this broker is the leader as far as it knows, but has lost contact with both the voters and an

@@ -171,6 +171,7 @@ impl Partition {
             // refuses the write.
             acknowledged_early.fetch_max(end.0, Ordering::SeqCst);
         }
+        let can_commit = leader.check_min_isr().is_ok();
         drop(leader);
         if self.refuses_writes(acks) {
             return Some(Err(ErrorCode::NotLeaderOrFollower));
@@ -179,7 +180,7 @@ impl Partition {
             // No follower can fetch from a broker that is closing its listeners, so waiting would only delay its exit.
             return self.brokers.shutdown.is_closing().then_some(Err(ErrorCode::NotLeaderOrFollower));
         }
-        self.note_acknowledged_alone(end);
+        self.log.load().note_acknowledged(end, can_commit);
         Some(Ok(()))
     }
 

@@ -72,7 +72,8 @@ fn start_over(log: &Log, writer: &mut Writer, producers: Producers, now: Timesta
     reset::apply(log, writer, &beginning, now)
 }
 
-/// Makes sure that a truncation at `offset` removes no more than it should, and sets committed records aside.
+/// Makes sure that a truncation at `offset` removes no more than it should. Sets the records aside if some of them are
+/// committed or acknowledged.
 fn prepare(log: &Log, writer: &mut Writer, offset: Offset, now: Timestamp) -> io::Result<()> {
     if !log.durability.has_checkpoints() {
         return Ok(());
@@ -80,7 +81,7 @@ fn prepare(log: &Log, writer: &mut Writer, offset: Offset, now: Timestamp) -> io
     let (segment, next_base) = log.view.segment_with(offset);
     let segment_end = next_base.unwrap_or(log.end_offset());
     log.check_cut(&segment, segment_end, offset).map_err(|error| log.repair().blame(&segment, error))?;
-    if offset.max(log.start_offset()) < log.high_watermark() {
+    if offset.max(log.start_offset()) < log.high_watermark().max(log.acknowledged_end()) {
         if let Some(first) = segment.find(&*segment.file()?, offset, segment.size())? {
             log.damage.copy_aside(&log.partition_dir, &segment, first.position..segment.size(), now)?;
         }
