@@ -127,11 +127,12 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
     // Ask the brokers before reading the partitions. A frozen broker may get fenced while the tool waits for it.
     let before = registered(cluster, &[]).await?;
     let dirs = log_dirs(cluster, &before).await;
-    let partitions = match is_quorum_down {
+    let mut partitions = match is_quorum_down {
         // DescribeQuorum has just failed, so skip the reassignments: listing them also needs the controller.
         true => state::read_metadata(cluster, None).await?,
         false => state::read_for_display(cluster, None).await?,
     };
+    state::add_eligible_replicas(cluster, &mut partitions).await?;
     let registered = registered(cluster, &partitions).await?;
     let hidden = HiddenTopics::in_log_dirs(cluster, &Vec::from_iter(dirs.values().flatten()), &partitions).await?;
     if !hidden.is_empty() {

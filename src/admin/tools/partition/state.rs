@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use client::cluster::Cluster;
 use client::protocol::{node_ids, topic_name};
 use host::task::compiled_once;
+use kafka_protocol::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::{ListPartitionReassignmentsRequest, MetadataRequest};
+use kafka_protocol::messages::{DescribeTopicPartitionsRequest, ListPartitionReassignmentsRequest, MetadataRequest};
 use serde::Serialize;
 use sorting::Order as _;
 
@@ -36,6 +37,15 @@ pub struct PartitionState {
     /// The replicas that a reassignment removes on completion.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub removing: Vec<i32>,
+    /// The eligible leader replicas (KIP-966). Only [`add_eligible_replicas`] fills them in.
+    #[serde(skip)]
+    pub eligible: Vec<i32>,
+    /// The replicas whose brokers or log directories are offline. Only [`add_eligible_replicas`] fills them in.
+    #[serde(skip)]
+    pub offline: Vec<i32>,
+    /// The broker that has led last. Only [`add_eligible_replicas`] fills it in.
+    #[serde(skip)]
+    pub last_leader: Option<i32>,
 }
 
 impl PartitionState {
@@ -148,6 +158,38 @@ pub async fn read_metadata(cluster: &mut Cluster, topics: Option<&[String]>) -> 
         }
     }
     Ok(partitions)
+}
+
+/// Fills in the eligible leader replicas and the last leader of the partitions that have no leader. `partitions` must be
+/// sorted. A cluster that is too old to describe these replicas has none.
+///
+/// # Errors
+/// The broker does not respond.
+pub async fn add_eligible_replicas(cluster: &mut Cluster, partitions: &mut [PartitionState]) -> Result<(), ToolError> {
+    let offline = partitions.iter().filter(|partition| partition.leader.is_none());
+    let mut names = Vec::from_iter(offline.map(|partition| partition.topic.as_str()));
+    names.dedup();
+    if names.is_empty() || !cluster.supports(wire::ApiKey::DescribeTopicPartitions as i16, 0) {
+        return Ok(());
+    }
+    let topics = names.into_iter().map(|name| TopicRequest::default().with_name(topic_name(name)));
+    let mut request = DescribeTopicPartitionsRequest::default().with_topics(topics.collect());
+    loop {
+        let response = cluster.call(&request).await?;
+        for topic in &response.topics {
+            let name = topic.name.as_ref().map_or("", |name| name.as_str());
+            for found in &topic.partitions {
+                let wanted = (name, found.partition_index);
+                let Ok(at) = partitions.binary_search_by_key(&wanted, |it| (&it.topic, it.partition)) else { continue };
+                partitions[at].eligible = node_ids(found.eligible_leader_replicas.as_deref().unwrap_or_default());
+                partitions[at].offline = node_ids(&found.offline_replicas);
+                partitions[at].last_leader = found.last_known_elr.iter().flatten().next().map(|id| id.0);
+            }
+        }
+        let Some(next) = response.next_cursor else { return Ok(()) };
+        let cursor = Cursor::default().with_topic_name(next.topic_name).with_partition_index(next.partition_index);
+        request.cursor = Some(cursor);
+    }
 }
 
 /// Fills in the replicas that reassignments add and remove.

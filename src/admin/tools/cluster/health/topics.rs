@@ -25,7 +25,54 @@ pub struct Context<'a> {
 /// its empty replica as leader, which loses the partition's records.
 const IF_DISK_IS_LOST: &str = "but if a broker has lost a disk, first see \"A lost disk\" in docs/disks.md";
 
+/// What a partition without a leader waits for.
+#[derive(PartialEq)]
+enum Wait {
+    /// The controller gives this broker, which is down, some time to return. An eligible replica is running.
+    LastLeader(i32),
+    /// An eligible replica is running, and nothing that the tool can see keeps it from being elected.
+    Election,
+    /// One of these eligible replicas, which are all down.
+    Eligible(Vec<i32>),
+    /// No replica is eligible, or the eligible ones are in offline log directories.
+    Replicas,
+}
+
+impl Wait {
+    fn message(&self) -> String {
+        match self {
+            Self::LastLeader(id) => format!(
+                "no leader, because the last leader, broker {id}, may be the only one with some acks=1 records; an \
+                 eligible replica is elected {} seconds after its own start",
+                model::LAST_LEADER_WAIT_MS / 1000
+            ),
+            Self::Election => "no leader until the active controller elects an eligible replica".to_owned(),
+            Self::Eligible(ids) => {
+                let ids = Vec::from_iter(ids.iter().map(i32::to_string)).join(" or ");
+                format!("no leader until an eligible replica is back, on broker {ids}")
+            }
+            Self::Replicas => "no leader".to_owned(),
+        }
+    }
+}
+
 impl Context<'_> {
+    fn wait_of(&self, partition: &PartitionState) -> Wait {
+        if partition.eligible.is_empty() {
+            return Wait::Replicas;
+        }
+        if partition.eligible.iter().all(|id| self.down.contains(id)) {
+            return Wait::Eligible(partition.eligible.clone());
+        }
+        if !partition.eligible.iter().any(|id| self.running.contains(id) && !partition.offline.contains(id)) {
+            return Wait::Replicas;
+        }
+        match partition.last_leader {
+            Some(last) if self.down.contains(&last) && partition.eligible.contains(&last) => Wait::LastLeader(last),
+            _ => Wait::Election,
+        }
+    }
+
     /// Returns the advice for partitions whose replicas on the brokers `absent` are offline or out of sync. `first` is
     /// the first of these partitions.
     fn advice(&self, first: &PartitionState, absent: &[i32]) -> String {
@@ -47,7 +94,7 @@ impl Context<'_> {
         };
         if !running.is_empty() && first.leader.is_some() {
             steps.push(format!("{are_running}, but out of sync: if this lasts, check {their} other problems and logs"));
-        } else if !running.is_empty() {
+        } else if !running.is_empty() && matches!(self.wait_of(first), Wait::Eligible(_) | Wait::Replicas) {
             let elect = format!("partition elect --unclean --topic {}", first.topic);
             let preview = format!("partition elect --unclean --dry-run --topic {}", first.topic);
             let (elect, preview) = ((self.command)(&elect), (self.command)(&preview));
@@ -84,8 +131,12 @@ pub fn problems(partitions: &[PartitionState], configs: &Configs, context: &Cont
         partitions.iter().filter(|partition| is_affected(partition)).collect()
     };
 
-    let offline = select(&|partition| partition.leader.is_none());
-    add(Kind::NoLeader, Outage, &offline, "no leader", brokers_of(&offline, |it| it.replicas.clone()));
+    let mut offline = select(&|partition| partition.leader.is_none());
+    while let Some(first) = offline.first() {
+        let wait = context.wait_of(first);
+        let alike = Vec::from_iter(offline.extract_if(.., |partition| context.wait_of(partition) == wait));
+        add(Kind::NoLeader, Outage, &alike, &wait.message(), brokers_of(&alike, |it| it.replicas.clone()));
+    }
 
     let min_isr: usize = configs.get("min.insync.replicas").and_then(|value| value.parse().ok()).unwrap_or(1);
     let select_lagging = |is_below_min_isr: bool| {
@@ -180,6 +231,24 @@ topic orders: partition 1: under-replicated; start broker 3
         let election =
             "`partition elect --unclean --topic orders` elects the most complete replica, and loses the acknowledged";
         assert!(waiting.contains(election), "{waiting}");
+    }
+
+    #[test]
+    fn a_partition_with_eligible_replicas_says_what_it_waits_for() {
+        let waiting = |index, eligible: &[i32], offline: &[i32]| PartitionState {
+            eligible: eligible.to_vec(),
+            offline: offline.to_vec(),
+            last_leader: Some(2),
+            ..partition(index, None, &[1, 2, 3], &[])
+        };
+        let partitions =
+            [waiting(0, &[1, 2], &[]), waiting(1, &[2, 3], &[]), waiting(2, &[1, 2], &[]), waiting(3, &[1, 2], &[1])];
+        let text = text(&partitions, "2");
+        let [last_leader, eligible, failed_disk] = Vec::from_iter(text.lines())[..] else { panic!("{text}") };
+        assert!(last_leader.contains("partitions 0,2: no leader, because the last leader, broker 2,"), "{text}");
+        assert!(last_leader.contains("30 seconds") && !last_leader.contains("unclean"), "{text}");
+        assert!(eligible.contains("until an eligible replica is back, on broker 2 or 3"), "{text}");
+        assert!(failed_disk.contains("partition 3: no leader;") && failed_disk.contains("log directory"), "{text}");
     }
 
     #[test]
