@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use model::java_order as order;
 use sorting::Order as _;
 
-use crate::automatic::{self, MIN_ISR, MIN_ISR_MARK, TOPIC_MIN_ISR};
+use crate::automatic::{self, MIN_ISR, TOPIC_MIN_ISR};
 use crate::layers::{Resolved, Settings};
 use crate::synonyms::{broker_synonyms, group_synonym, topic_synonyms};
 use crate::table::kafka_broker_key;
@@ -176,17 +176,21 @@ impl<'a> Describer<'a> {
             // A value of the broker is invalid for topics. That does no harm to a topic that overrides it.
             Err(_) => &resolve_topic(node, &valid_overrides(Scope::Topic, own))?,
         };
-        let mut configs = listed(Scope::Topic, own, resolved, is_requested, |key, value| {
+        Ok(listed(Scope::Topic, own, resolved, is_requested, |key, value| {
+            if is_automatic(own, key) {
+                return default_synonym(key).into_iter().collect();
+            }
             let first = topic_synonyms(key.name).first().map(|(name, _)| *name);
             let inherited = first.map_or_else(Vec::new, |name| synonyms(node, name, key.is_sensitive()));
             with_own_synonym(own, key, value, ConfigSource::Topic, inherited)
-        });
-        // Show an automatic minimum in the same way for a topic as for the cluster.
-        if is_requested(MIN_ISR_MARK) && own.get(MIN_ISR).is_some_and(|value| value == TOPIC_MIN_ISR) {
-            configs.push(automatic_mark(MIN_ISR_MARK, "1", ConfigSource::Topic));
-        }
-        Ok(configs)
+        }))
     }
+}
+
+/// Returns true if the controller has chosen a topic's value for `key`. Such a value equals the key's default, and is
+/// described as that default. As the topic's own value, it would look like drift to a tool such as Terraform.
+fn is_automatic(own: &Settings, key: &Key) -> bool {
+    key.name == MIN_ISR && own.get(MIN_ISR).is_some_and(|value| value == TOPIC_MIN_ISR)
 }
 
 /// Returns the configs of a new topic for the CreateTopics response, sorted by name
@@ -212,7 +216,8 @@ pub fn describe_new_topic(node: &NodeConfig, overrides: &Settings) -> Vec<Descri
     };
     let describe = |key: &'static Key| {
         let own = overrides.get(key.name).map(|text| (text.clone(), ConfigSource::Topic));
-        let (value, source) = match own.or_else(|| from_broker(key)) {
+        let set = if is_automatic(overrides, key) { None } else { own.or_else(|| from_broker(key)) };
+        let (value, source) = match set {
             Some((value, source)) => (Some(value), source),
             None => (key.default_value().map(|v| v.to_string()), ConfigSource::Default),
         };
@@ -235,11 +240,11 @@ fn entry(key: &'static Key, value: Option<String>, source: ConfigSource, synonym
 }
 
 /// Describes one of the marks of [`automatic`].
-fn automatic_mark(name: &str, value: &str, source: ConfigSource) -> DescribedConfig {
+fn automatic_mark(name: &str, value: &str) -> DescribedConfig {
     DescribedConfig {
         name: name.to_owned(),
         value: Some(value.to_owned()),
-        source,
+        source: ConfigSource::DynamicDefaultBroker,
         is_sensitive: false,
         read_only: true,
         synonyms: Vec::new(),
@@ -413,7 +418,7 @@ fn describe_broker_default(node: &NodeConfig) -> Vec<DescribedConfig> {
     let count = set.len();
     order::scala_map(&mut set, count, |(name, _)| name);
     let set = set.into_iter().map(|(name, value)| broker_entry(node, name, Some(value.to_owned()), false));
-    let marks = marks.into_iter().map(|(name, value)| automatic_mark(name, value, ConfigSource::DynamicDefaultBroker));
+    let marks = marks.into_iter().map(|(name, value)| automatic_mark(name, value));
     set.chain(marks).collect()
 }
 

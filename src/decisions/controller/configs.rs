@@ -74,6 +74,9 @@ impl Controller {
                     for (key, _) in image.config(resource).into_iter().flatten().filter(|(key, _)| !is_shielded(key)) {
                         changes.entry(key).or_insert(ConfigOperation::Delete);
                     }
+                    if repeats_cluster_minimum(image, resource, &changes) {
+                        changes.remove(MIN_ISR);
+                    }
                     self.alter_resource(&draft, resource, &changes, false)
                 })
                 .and_then(|more| permitted(image, resource, more, request.may_alter_logins))
@@ -116,6 +119,10 @@ impl Controller {
             let old = current.get(*key);
             let new = apply_operation(resource, key, old, *change)?;
             let new = rules::stored_value(key, old, new)?;
+            // To clients, an automatic value is inherited, so there is nothing to delete.
+            if new.is_none() && old.is_some_and(|value| is_automatic_topic_config(key, value)) {
+                continue;
+            }
             // A client's value must not pass for an automatic one.
             let new = new.map(|value| if is_automatic_topic_config(key, &value) { "1".to_owned() } else { value });
             let new = new.map(|value| kafka_spelling(resource, key, &value).unwrap_or(value));
@@ -236,6 +243,18 @@ pub fn check_logins_unchanged(old: &config::Settings, new: &config::Settings) ->
     let Some(name) = old.keys().chain(new.keys()).find(is_changed_login) else { return Ok(()) };
     let message = format!("{name} decides who may log in, so changing it also needs ALTER permission on the cluster.");
     Err(ApiError::new(ErrorCode::ClusterAuthorizationFailed, message))
+}
+
+/// Returns true if an AlterConfigs request sets the cluster's minimum ISR to the value that it has. The request replaces
+/// all broker defaults, and may not omit this one. So repeating the value is no decision to fix an automatic minimum.
+fn repeats_cluster_minimum(
+    image: &Image,
+    resource: &ConfigResource,
+    changes: &BTreeMap<&str, ConfigOperation<'_>>,
+) -> bool {
+    let Some(ConfigOperation::Set(value)) = changes.get(MIN_ISR) else { return false };
+    let is_cluster = resource.kind == ResourceType::BROKER && resource.name.is_empty();
+    is_cluster && cluster_default(image, MIN_ISR) == Some(value.trim())
 }
 
 /// Returns true for a config that stays even if an AlterConfigs request omits it.

@@ -15,6 +15,9 @@
 //! The automatic minimum is 2. That would stop the writes to a topic with two replicas whenever one of its brokers is
 //! down. So such a topic gets its own minimum of 1, for as long as it has two replicas and the cluster's minimum is
 //! automatic. A value that a client has set on the topic is never touched.
+//!
+//! A topic with one replica gets that minimum too. It makes no difference to brokers, which cap the minimum at the
+//! number of replicas. But `kafka-topics --under-min-isr-partitions` does not, and would list the topic.
 
 use std::collections::BTreeSet;
 
@@ -72,13 +75,6 @@ pub(crate) fn is_automatic_topic_config(key: &str, value: &str) -> bool {
     key == MIN_ISR && value == TOPIC_MIN_ISR
 }
 
-/// Returns true if the topic inherits the cluster's automatic minimum of 2.
-pub(crate) fn has_automatic_minimum(image: &Image, topic: &Topic) -> bool {
-    let configs = image.config(&ConfigResource::topic(&topic.name));
-    let has_own = configs.is_some_and(|configs| configs.get(MIN_ISR).is_some());
-    !has_own && ClusterMinimum::of(image) == ClusterMinimum::Automatic
-}
-
 impl Controller {
     /// Adds the changes of minimums that the `records` of a decision call for. A second call adds nothing.
     pub(crate) fn adjust_min_isrs(&mut self, before: &Image, records: &mut Vec<Record>) {
@@ -110,6 +106,17 @@ impl Controller {
         records.extend(self.with_cleared_elr(&after, all));
     }
 
+    /// Returns up to `limit` records for topics that lack their automatic minimum, or need it no more. Another
+    /// controller may have created or reassigned them, such as Apache Kafka's.
+    pub(crate) fn overdue_min_isrs(&mut self, image: &Image, limit: usize) -> Vec<Record> {
+        let cluster = ClusterMinimum::of(image);
+        if cluster != ClusterMinimum::Automatic {
+            return Vec::new();
+        }
+        let changes = image.topics().filter_map(|topic| self.adjust_topic(image, topic, cluster)).take(limit).collect();
+        self.with_cleared_elr(image, changes)
+    }
+
     /// Returns the records that settle the minimum of a cluster that has three brokers in `after`.
     fn settle(&self, before: &Image, after: &Image) -> Vec<ConfigRecord> {
         let end_of_mark = cluster_default_record(MIN_ISR_MARK, None);
@@ -133,7 +140,7 @@ impl Controller {
     fn adjust_topic(&mut self, image: &Image, topic: &Topic, cluster: ClusterMinimum) -> Option<ConfigRecord> {
         let resource = ConfigResource::topic(&topic.name);
         let own = image.config(&resource).and_then(|configs| configs.get(MIN_ISR));
-        let needs_own = cluster == ClusterMinimum::Automatic && topic.partitions.values().any(has_two_replicas);
+        let needs_own = cluster == ClusterMinimum::Automatic && has_few_replicas(topic);
         match own {
             None if needs_own => {
                 let record = config_record(&resource, MIN_ISR, Some(TOPIC_MIN_ISR.to_owned()));
@@ -155,17 +162,25 @@ impl Controller {
         configs: &mut Settings,
         size: Size,
     ) -> Option<Record> {
-        let needs_own = size.replicas == 2 && ClusterMinimum::of(image) == ClusterMinimum::Automatic;
+        let needs_own = size.replicas <= 2 && ClusterMinimum::of(image) == ClusterMinimum::Automatic;
         if !needs_own || configs.contains_key(MIN_ISR) {
             return None;
         }
         let mut lowered = configs.clone();
-        lowered.insert(MIN_ISR.to_owned(), "1".to_owned());
+        lowered.insert(MIN_ISR.to_owned(), TOPIC_MIN_ISR.to_owned());
         // An operator's rule may demand the higher minimum.
         self.check_size(image, topic, &lowered, None, size).ok()?;
         *configs = lowered;
         Some(config_record(&ConfigResource::topic(topic), MIN_ISR, Some(TOPIC_MIN_ISR.to_owned())).into())
     }
+}
+
+/// Returns true if the topic has too few replicas for a minimum of 2.
+fn has_few_replicas(topic: &Topic) -> bool {
+    // A partition with one replica loses nothing by a minimum of 2. So it must not lower the minimum of other partitions
+    // that already have three.
+    let has_one_replica = topic.partitions.values().all(|partition| partition.replicas.len() == 1);
+    has_one_replica || topic.partitions.values().any(has_two_replicas)
 }
 
 /// Returns true if a partition has two replicas, or is being reassigned from or to two replicas.

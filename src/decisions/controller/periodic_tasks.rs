@@ -12,8 +12,8 @@ use crate::draft::Draft;
 use crate::sessions::Elapsed;
 use crate::{Controller, Decision, HANDOVER_CHECK_MS, Reply};
 
-/// The maximum number of configs that one tick rewrites into a form that Apache Kafka can read.
-const MAX_RESPELLED: usize = 100;
+/// The maximum number of configs of each kind that one tick corrects.
+const MAX_CORRECTED: usize = 100;
 
 /// The times at which the periodic tasks are due; `None` before the first tick.
 #[derive(Default)]
@@ -23,8 +23,8 @@ pub(crate) struct PeriodicTasks {
     balance_waits_since: Option<Elapsed>,
     next_unclean_election: Option<Elapsed>,
     next_token_expiration: Option<Elapsed>,
-    /// True once a tick has found no config that Apache Kafka cannot read.
-    are_configs_readable: bool,
+    /// True once a tick has found no config to correct.
+    are_configs_correct: bool,
 }
 
 impl Controller {
@@ -35,7 +35,7 @@ impl Controller {
         for broker in self.sessions.expired(image) {
             self.fence_expired(&mut draft, broker);
         }
-        self.respell_configs(&mut draft);
+        self.correct_configs(&mut draft);
         draft.next_step().1.extend(end_of_wait(image, at.wall, now));
         let delays_ms = [
             self.sessions.check_interval_ms(),
@@ -56,14 +56,18 @@ impl Controller {
         }
     }
 
-    fn respell_configs(&mut self, draft: &mut Draft) {
-        if self.periodic.are_configs_readable {
+    /// Corrects the configs that earlier controllers have left: values that Apache Kafka cannot read, and the automatic
+    /// minimums of topics.
+    fn correct_configs(&mut self, draft: &mut Draft) {
+        if self.periodic.are_configs_correct {
             return;
         }
         let (image, records) = draft.next_step();
         let respelled = respelled_configs(image);
-        self.periodic.are_configs_readable = respelled.is_empty();
-        records.extend(respelled.into_iter().take(MAX_RESPELLED).map(Into::into));
+        let minimums = self.overdue_min_isrs(image, MAX_CORRECTED);
+        self.periodic.are_configs_correct = respelled.is_empty() && minimums.is_empty();
+        records.extend(respelled.into_iter().take(MAX_CORRECTED).map(Into::into));
+        records.extend(minimums);
     }
 
     /// Runs the preferred leader election if it is due, and returns the time of the next one.

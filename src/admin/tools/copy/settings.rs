@@ -1,6 +1,6 @@
 //! Decides which replicas and configs a new target gets.
 
-use config::automatic::{MIN_ISR, TOPIC_MIN_ISR};
+use config::automatic::MIN_ISR;
 
 use super::manifest::Outline;
 use crate::configs::Configs;
@@ -111,8 +111,8 @@ pub fn fit(source: &Outline, site: &Site, replicas: Option<i16>, overrides: &[(S
 /// Returns the minimum ISR for a target with this many replicas, or `None` to leave it to the target's cluster.
 fn min_isr(source: &Outline, replicas: i16) -> Option<i16> {
     let text = source.configs.get(MIN_ISR)?;
-    // A value that the controller has chosen, or one for fewer replicas, could be too low here.
-    if text == TOPIC_MIN_ISR || replicas > source.replication_factor {
+    // A value for fewer replicas could be too low here.
+    if replicas > source.replication_factor {
         return None;
     }
     let minimum: i16 = text.parse().ok()?;
@@ -167,7 +167,6 @@ mod tests {
             (3, "3", 5, (3, Some("3"))),
             (5, "4", 3, (3, Some("2"))),
             (1, "1", 3, (3, None)),
-            (2, TOPIC_MIN_ISR, 2, (2, None)),
         ] {
             let configs = pairs(&format!("{MIN_ISR}={minimum}"));
             let source = Outline { replication_factor: replicas, configs, ..Outline::default() };

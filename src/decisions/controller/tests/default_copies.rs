@@ -6,7 +6,7 @@ use metadata::{ConfigResource, Record, ResourceType};
 use model::NodeId;
 
 use super::kit::*;
-use crate::configs::{cluster_default, cluster_default_record};
+use crate::configs::{cluster_default, cluster_default_record, config_record};
 use crate::*;
 
 /// Returns a cluster without brokers, as this release founds it with so many voters and nothing in their files.
@@ -167,9 +167,12 @@ fn the_third_broker_settles_the_minimum_also_after_a_failover() {
     script.text();
     join(&mut script, &[3]);
     assert_eq!(cluster_minimum(&script), Some("2"));
-    assert_eq!(["one", "two", "strict"].map(|it| own_minimum(&script, it)), [None, Some(TOPIC_MIN_ISR), Some("2")]);
+    assert_eq!(
+        ["one", "two", "strict"].map(|it| own_minimum(&script, it)),
+        [Some(TOPIC_MIN_ISR), Some(TOPIC_MIN_ISR), Some("2")]
+    );
     let text = script.text();
-    assert_eq!(text.matches("+ ConfigRecord").count(), 3, "{text}");
+    assert_eq!(text.matches("+ ConfigRecord").count(), 4, "{text}");
     assert!(text.contains("broker defaults"), "the audit log should be told: {text}");
 
     join_with(&mut script, 4, "min.insync.replicas=3");
@@ -247,7 +250,7 @@ fn a_new_topic_with_two_replicas_needs_one_in_sync_unless_it_or_a_rule_says_othe
     send(&mut script, "", create_with_min_isr_2(4, &[(0, &[1, 2])]));
     script.text();
     send(&mut script, "", create(vec![NewTopic { describable: true, ..topic("two", 1, 1, 2) }]));
-    assert!(script.text().contains(r#"CreatedConfig { name: "min.insync.replicas", value: "1", source: 1"#));
+    assert!(script.text().contains(r#"CreatedConfig { name: "min.insync.replicas", value: "1", source: 5"#));
     assert_eq!(script.shard.latest().topic_count(), 4);
     let minimums = ["two", "three", "ruled", "t"].map(|it| own_minimum(&script, it));
     assert_eq!(minimums, [Some(TOPIC_MIN_ISR), None, None, Some("2")]);
@@ -265,7 +268,10 @@ fn the_automatic_minimum_of_a_topic_follows_its_reassignments() {
     let mut script = settled();
     send(&mut script, "", create(vec![assigned("t", 1, &[(0, &[1])])]));
     let lowered = Some(TOPIC_MIN_ISR);
-    let steps: [(&[i32], _, _); 5] = [
+    assert_eq!(own_minimum(&script, "t"), lowered);
+    let steps: [(&[i32], _, _); 7] = [
+        (&[1, 2, 3], None, None),
+        (&[4], None, lowered),
         (&[1, 2], lowered, lowered),
         (&[3, 4], lowered, lowered),
         (&[3, 4, 1], lowered, None),
@@ -323,4 +329,36 @@ fn a_command_for_the_cluster_also_applies_to_topics_with_two_replicas() {
     set_minimum(&mut script, "", Some("2"));
     send(&mut script, "", create(vec![topic("after", 2, 1, 2)]));
     assert_eq!(["before", "after"].map(|it| own_minimum(&script, it)), [None, None]);
+}
+
+#[test]
+fn a_new_controller_gives_the_minimum_to_topics_that_lack_it_but_not_for_a_single_partition() {
+    let mut script = settled();
+    send(&mut script, "", create(vec![assigned("t", 1, &[(0, &[1]), (1, &[2])]), topic("one", 2, 1, 1)]));
+    reassign(&mut script, Some(&[1, 2, 3]));
+    catch_up(&mut script);
+    fail_over(&mut script, "", &[config_record(&ConfigResource::topic("one"), MIN_ISR, None).into()]);
+    assert_eq!(own_minimum(&script, "one"), None);
+    pass_seconds(&mut script, 1, &[1, 2, 3, 4]);
+    assert_eq!(["one", "t"].map(|it| own_minimum(&script, it)), [Some(TOPIC_MIN_ISR), None]);
+}
+
+#[test]
+fn replacing_all_configs_keeps_the_automatic_minimums_unless_it_changes_one() {
+    let replace = |script: &mut Script, resource: ConfigResource, configs: &[(&str, &str)]| {
+        let configs = configs.iter().map(|(key, value)| ((*key).to_owned(), Some((*value).to_owned())));
+        let resources = vec![(resource, configs.collect())];
+        send(script, "", Event::AlterConfigs(AlterConfigs { resources, may_alter_logins: true, validate_only: false }));
+    };
+    let cluster = || ConfigResource::new(ResourceType::BROKER, "");
+    let script = &mut settled();
+    send(script, "", create(vec![topic("two", 1, 1, 2)]));
+    script.text();
+    replace(script, ConfigResource::topic("two"), &[("retention.ms", "5")]);
+    replace(script, cluster(), &[(MIN_ISR, "2"), ("log.retention.ms", "7")]);
+    let text = script.text();
+    assert!(text.matches("+ ConfigRecord").count() == 2 && !text.contains(MIN_ISR), "{text}");
+
+    replace(script, cluster(), &[(MIN_ISR, "3")]);
+    assert_eq!((cluster_minimum(script), own_minimum(script, "two")), (Some("3"), None));
 }
