@@ -56,7 +56,7 @@ impl Changes {
     /// Records what the changes remove.
     pub fn add_forecast(&mut self, forecast: &Forecast) {
         self.removals.extend(forecast.removals());
-        self.warnings.extend(forecast.warning());
+        self.warnings.extend(forecast.warnings());
     }
 
     /// Records a warning, if there is one.

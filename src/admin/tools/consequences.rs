@@ -1,4 +1,4 @@
-//! Finds out which records a change removes, and which groups have not read them.
+//! Finds out which records a change removes, which groups have not read them, and which topics lose a spare replica.
 //!
 //! A [`Forecast`] is made before the change, both in a dry run and in a real run. A forecast never fails: what it
 //! cannot find out within half of the timeout is reported as unknown. So it cannot prevent the deletion of a topic in
@@ -10,6 +10,7 @@ pub mod key_order;
 mod removal;
 mod retention;
 mod segments;
+mod spare_replicas;
 mod unread;
 
 pub use retention::all_topics;
@@ -27,6 +28,7 @@ use crate::report::{counted, first_few};
 use extent::{Cut, Removed};
 use removal::UnreadRecords;
 pub use removal::{Cause, Removal};
+use spare_replicas::SpareReplicas;
 
 /// The new values of a resource; `None` removes a key.
 pub type ConfigChanges = Vec<(Resource, Vec<(String, Option<String>)>)>;
@@ -45,6 +47,7 @@ pub struct Forecast {
     has_failed: bool,
     /// The topics and brokers whose changes decide which records are kept.
     resources: Vec<Resource>,
+    spare_replicas: SpareReplicas,
 }
 
 #[derive(Debug)]
@@ -84,7 +87,7 @@ impl Forecast {
     /// Returns the records that these config changes of topics and brokers would remove, if all the changes are made.
     /// Lists each topic whose retention becomes stricter, even if none of its records would be removed yet.
     pub async fn of_configs(cluster: &Cluster, changes: &ConfigChanges) -> Self {
-        let mut forecast = Self::default();
+        let mut forecast = Self { spare_replicas: SpareReplicas::after(cluster, changes).await, ..Self::default() };
         let changes = retention::relevant(changes);
         if changes.is_empty() {
             return forecast;
@@ -115,7 +118,7 @@ impl Forecast {
         }
         let mut reasons = Vec::new();
         if self.has_failed {
-            reasons.extend(self.warning());
+            reasons.extend(self.unknown_removals());
         }
         for (name, topic) in &self.topics {
             if resource.kind == ResourceType::Broker || resource.name == *name {
@@ -183,6 +186,7 @@ impl Forecast {
     /// Leaves out a topic whose change has failed.
     pub fn forget_topic(&mut self, topic: &str) {
         self.topics.remove(topic);
+        self.spare_replicas.lost.retain(|name| name != topic);
     }
 
     /// Leaves out a partition whose change has failed.
@@ -194,8 +198,15 @@ impl Forecast {
         }
     }
 
+    /// Returns the warnings besides those of [`Forecast::removals`].
+    pub fn warnings(&self) -> Vec<String> {
+        let mut warnings = self.spare_replicas.warnings();
+        warnings.extend(self.unknown_removals());
+        warnings
+    }
+
     /// Returns a warning if the change may remove records from topics that [`Forecast::removals`] lacks.
-    pub fn warning(&self) -> Option<String> {
+    fn unknown_removals(&self) -> Option<String> {
         Some(format!("it is not known which records the new retention removes: {}", self.gap.as_ref()?))
     }
 

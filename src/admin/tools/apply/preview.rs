@@ -114,7 +114,7 @@ impl Preview {
             }
         }
         if steps.iter().any(|step| matches!(step, Step::Configure(..))) {
-            warnings.extend(self.of_configs.warning());
+            warnings.extend(self.of_configs.warnings());
         }
         warnings
     }

@@ -20,6 +20,19 @@ async fn a_cluster_that_grows_to_three_brokers_keeps_three_copies() {
     shell.ok("echo x | ottla produce three");
     expect_minimum("three", "2");
     expect_minimum("two", "1");
+    expect_minimum("one", "1");
+    let own = shell.ok("ottla config list");
+    assert!(!own.contains("topic one") && !own.contains("topic two"), "{own}");
+
+    // A typed minimum is announced with the topics that it leaves without a spare replica.
+    for (change, named) in [
+        ("--broker-defaults min.insync.replicas=2", "down: two;"),
+        ("--broker-defaults min.insync.replicas=3", "down: three, two;"),
+        ("--topic one --topic two --topic three min.insync.replicas=2", "down: two;"),
+    ] {
+        let preview = shell.ok(&format!("ottla config set {change} --dry-run 2>&1"));
+        assert!(preview.contains(named), "{preview}");
+    }
 
     // Nobody has set these minimums, so a file neither gets them nor has to name them.
     let exported = shell.ok("ottla export | tee all.yaml");
@@ -36,7 +49,8 @@ async fn a_cluster_that_grows_to_three_brokers_keeps_three_copies() {
     shell.ok("for topic in one two three; do echo y | ottla produce $topic; done");
 
     // A file that names the automatic value makes it the operator's, and it then applies to every topic.
-    shell.ok("echo 'broker_defaults: {min.insync.replicas: 2}' | ottla apply -");
+    let applied = shell.ok("echo 'broker_defaults: {min.insync.replicas: 2}' | ottla apply - 2>&1");
+    assert!(applied.contains("down: two;"), "{applied}");
     expect_minimum("two", "2");
     third.stop().await.unwrap();
     shell.running.stop().await.unwrap();
