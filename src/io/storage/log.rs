@@ -62,6 +62,7 @@ mod time_index;
 mod timestamps;
 mod txn_index;
 mod unread;
+mod unsynced_trims;
 mod view;
 mod write_back;
 

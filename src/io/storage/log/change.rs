@@ -24,13 +24,14 @@ use replication::producers::Producers;
 
 use super::segment::Segment;
 use super::view::{self, Shape};
-use super::{Log, ReadError, StorageError, Writer, head_file, snapshots};
+use super::{Log, ReadError, StorageError, Writer, head_file};
 
 pub(super) enum Change {
     /// Raises the log start offset, at most to the high watermark. No segment is deleted yet.
     Advance(Offset),
     /// Removes the segments that end at or below this offset. They must lie below the log start offset that is stored
-    /// on disk, or be in remote storage.
+    /// on disk, or be in remote storage. The first remaining segment must be safe from a power cut
+    /// ([`Log::secure_first_remaining`]).
     DropSegments(Offset, Timestamp),
     /// Removes the records from this offset on.
     Truncate(Offset, Timestamp),
@@ -159,13 +160,6 @@ impl Log {
         let count = view::index_of(&self.view.segments(), below);
         if count == 0 {
             return Ok(());
-        }
-        // Before deleting, sync the producer snapshot of the first remaining segment. It will be the only record of the
-        // producers that wrote to the deleted segments. Sync the directory too: if the remaining segment is empty, only
-        // its file name tells where the log ends. If a power cut lost that file, offsets would begin at 0 again.
-        if below >= self.recovery_point() && self.has_unflushed_segments() {
-            snapshots::sync(&self.partition_dir, self.view.segments()[count].base)?;
-            self.partition_dir.open("", host::fs::sync_dir)?;
         }
         // After this deletion, the log's oldest records exist only in remote storage, so the first local segment no
         // longer shows the log start offset. Make sure that the head file has that offset, in case the checkpoints get

@@ -68,6 +68,23 @@ impl Log {
         Ok(has_unflushed)
     }
 
+    /// As [`Log::flush_sealed`], but syncs nothing if trims leave no sealed segment. The recovery point then stays below
+    /// the log's only segment, which a recovery reads in any case.
+    pub(crate) fn flush_sealed_unless_trimmed(&self) -> Result<(), StorageError> {
+        let flushing = self.durability.begin_flush();
+        self.delete_unsynced_trimmed()?;
+        drop(flushing);
+        if self.needs_background_flush() {
+            self.flush_sealed()?;
+        }
+        Ok(())
+    }
+
+    /// Returns true if [`Log::flush_sealed_unless_trimmed`] has something to do.
+    pub(crate) fn needs_background_flush(&self) -> bool {
+        self.has_unflushed_segments() && self.segment_count() > 1
+    }
+
     /// Returns whether a sealed segment is unsynced.
     pub fn has_unflushed_segments(&self) -> bool {
         self.view.end().base > self.recovery_point() || self.durability.unsynced_rolls() > 0
@@ -107,6 +124,7 @@ impl Log {
         // Wait for any concurrent flush to finish. It may still be syncing files that must be on disk before this flush
         // advances the recovery point.
         let _flushing = self.durability.begin_flush();
+        self.delete_unsynced_trimmed()?;
         let mut writer = self.writer.lock();
         self.check(&writer)?;
         let log_end = self.view.end();

@@ -14,6 +14,10 @@ impl Log {
     /// if the log is already closed.
     pub fn close(&self) -> Result<(), StorageError> {
         let _flushing = self.durability.begin_flush();
+        match self.delete_unsynced_trimmed() {
+            Ok(()) | Err(StorageError::Closed) => {}
+            Err(error) => return Err(error),
+        }
         let mut guard = self.writer.lock();
         let writer = &mut *guard;
         if writer.closed {

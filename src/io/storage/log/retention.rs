@@ -8,14 +8,15 @@ use model::{Offset, Timestamp};
 
 use super::change::Change;
 use super::segment::Segment;
-use super::{Log, LogConfig, Search, StorageError, TierConfig, Writer};
+use super::{Log, LogConfig, Search, StorageError, TierConfig, Writer, snapshots, view};
 
 /// The age of a damaged segment is estimated from the modification times of this many later segments. Several are
 /// needed, because a repair rewrites some of them and so makes them look new.
 const AGE_SAMPLES: usize = 8;
 
 /// This many trimmed segments do not wait for the next check of retention. Each trim to the end of a log rolls a
-/// segment, so a client that trims after every record would otherwise pile up thousands.
+/// segment, so a client that trims after every record would otherwise pile up thousands. Most logs delete such segments
+/// even sooner (`unsynced_trims.rs`).
 const MANY_TRIMMED_SEGMENTS: usize = 16;
 
 /// The search for a log's last batch with data records gives up after this many others.
@@ -352,8 +353,23 @@ impl Log {
 
     /// Removes the segments that end at or below `offset`; returns their number.
     fn delete_below(&self, writer: &mut Writer, offset: Offset, now: Timestamp) -> Result<usize, StorageError> {
-        let before = self.segment_count();
+        self.check(writer)?;
+        let count = view::index_of(&self.view.segments(), offset);
+        if count > 0 && offset >= self.recovery_point() && self.has_unflushed_segments() {
+            let base = self.view.segments()[count].base;
+            self.secure_first_remaining(base).map_err(|error| self.fail(error))?;
+        }
         self.apply(writer, Change::DropSegments(offset, now))?;
-        Ok(before - self.segment_count())
+        Ok(count)
+    }
+
+    /// Syncs what the log needs once all segments before the one at `base` are deleted.
+    ///
+    /// That segment's producer snapshot will be the only record of the producers that wrote to the deleted segments. The
+    /// directory is synced too: if the segment is empty, only its file name tells where the log ends. If a power cut
+    /// lost that file, offsets would begin at 0 again.
+    pub(super) fn secure_first_remaining(&self, base: Offset) -> io::Result<()> {
+        snapshots::sync(&self.partition_dir, base)?;
+        self.partition_dir.open("", host::fs::sync_dir)
     }
 }

@@ -226,10 +226,10 @@ impl LogManager {
     pub fn flush_sealed_in(&self, dir: &Arc<LogDir>) {
         if dir.disk().has_unflushed.take() {
             self.for_logs(dir, Log::may_have_lost_pages, |log, _| log.rewrite_lost_pages());
-            self.for_logs(dir, Log::has_unflushed_segments, |log, _| {
-                log.flush_sealed()?;
+            self.for_logs(dir, Log::needs_background_flush, |log, _| {
+                log.flush_sealed_unless_trimmed()?;
                 // A flush does not count if the log was truncated meanwhile, so check again.
-                if log.has_unflushed_segments() {
+                if log.needs_background_flush() {
                     dir.disk().has_unflushed.set();
                 }
                 Ok(())

@@ -64,6 +64,18 @@ pub(super) static ALL: &[Operation] = &[
     Operation::new("shut down", Kind::ALL, &[], Replica::shut_down),
     Operation::new("trim", Kind::ALL, &[StartAt(8)], |replica| replica.trim(8)),
     Operation::new("trim to an unsynced offset", Kind::ALL, &[StartAt(COMMITTED)], |replica| replica.trim(COMMITTED)),
+    Operation::new("trim an unsynced segment and flush", Kind::ALL, &[StartAt(COMMITTED)], |replica| {
+        replica.log.increment_log_start_offset(Offset(COMMITTED)).unwrap();
+        replica.log.flush_sealed_unless_trimmed().unwrap();
+        replica.write_checkpoints();
+        replica.flush();
+    })
+    .after(|replica| {
+        replica.truncate(COMMITTED);
+        replica.roll();
+        replica.fetch(LEADER_END);
+        replica.write_checkpoints();
+    }),
     Operation::new("expire", &[Plain, Replicated, Trimmed, Compacted, Mirrored, Holed], &[StartAt(7)], |replica| {
         replica.expire(7)
     }),
