@@ -104,6 +104,9 @@ pub struct Status {
     pub(crate) roll_from_bytes: Option<u64>,
     capacity: u64,
     lacks_inodes: bool,
+    /// True if the file system itself reports so few free bytes that producers are refused. `balance` cannot tell that,
+    /// because it counts no byte as free after a write has failed, even if the write only lacked an inode.
+    lacks_bytes: bool,
     log_bytes: u64,
     /// The free bytes, minus what the reserve files lack. Space that compactions have borrowed counts as free.
     balance: i64,

@@ -10,8 +10,8 @@ use host::troubles::{Held, Trouble};
 
 use super::{Level, Status, Volume, Work};
 
-const NO_INODES: &str = "it refuses all producers, because too few inodes are left (`df -i`); trim or delete a topic \
-                         with many segments, and raise its segment.ms or segment.bytes";
+const NO_INODES: &str = "it refuses all producers, because too few inodes are left (`df -i`); delete other files, or \
+                         trim or delete a topic with many segments, and raise its segment.ms or segment.bytes";
 
 /// Work cannot begin or go on for lack of space. The disk has not failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -88,10 +88,13 @@ impl Status {
 
 /// Says what the shortage does, what causes it, and how to end it.
 fn describe(status: &Status, remedy: Option<&str>) -> String {
-    if status.lacks_inodes && remedy.is_none() {
+    if status.lacks_inodes && !status.lacks_bytes {
         return NO_INODES.to_owned();
     }
     let mut text = effect(status);
+    if status.lacks_inodes {
+        text += "; too few inodes are left as well (`df -i`)";
+    }
     // The size is 0 until the logs are loaded.
     let is_filled_by_other_files = status.log_bytes > 0 && status.log_bytes < status.capacity / 2;
     if is_filled_by_other_files {
@@ -159,5 +162,17 @@ mod tests {
         assert_eq!(text(0), "1 KiB of 4 KiB are free");
         assert_eq!(text(3072), "1 KiB of 4 KiB are free");
         assert_eq!(text(1024), "1 KiB of 4 KiB are free; topics take only 1 KiB of 4 KiB");
+    }
+
+    #[test]
+    fn a_disk_without_inodes_is_asked_for_space_only_if_it_lacks_that_too() {
+        let mut status = Status { lacks_inodes: true, balance: -1024, ..Status::default() };
+        status.shortage.level = Level::Critical;
+        assert_eq!(describe(&status, Some("add space")), NO_INODES);
+        status.lacks_bytes = true;
+        assert_eq!(
+            describe(&status, Some("add space")),
+            "it refuses all producers, and needs 1 KiB more; too few inodes are left as well (`df -i`); add space"
+        );
     }
 }

@@ -232,6 +232,7 @@ impl Volume {
             roll_from_bytes: roll_from_bytes(log_bytes.saturating_add(free), logs, active_bytes),
             capacity,
             lacks_inodes,
+            lacks_bytes: signed(free + reserve_bytes) - thresholds.reserve <= thresholds.end_of(Level::Tight),
             log_bytes,
             balance,
             thresholds,
