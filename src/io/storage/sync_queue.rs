@@ -4,14 +4,20 @@
 //! itself. A further thread is called only while syncs are waiting, and only one at a time. If syncs are quick, a few
 //! threads empty the queue before many have arrived. If each sync waits for milliseconds, as on a network volume, each
 //! new thread finds more syncs waiting and calls another, up to the limit.
+//!
+//! The coordinators' logs have their own line. An offset commit times out after five seconds, whereas a producer only
+//! gets slower, so a commit must not wait behind the syncs of a thousand partitions. While both lines have syncs, they
+//! take turns. So a coordinator's log waits for at most one other sync for each coordinator's log ahead of it, and busy
+//! coordinators leave half of the syncs to the other logs.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use host::clock::monotonic;
+use host::clock::{monotonic, uptime};
 use host::sync::{Mutex, MutexGuard};
 use host::task::Turns;
+use model::{Timestamp, TopicName};
 
 /// A thread takes no further sync after this time, and returns to its pool. If the operating system allows few threads,
 /// other blocking calls, such as those of the metadata log, may be waiting for one there.
@@ -36,7 +42,24 @@ pub trait QueuedSync: Send {
     fn fail(&self);
 }
 
-/// Runs syncs in the order of their arrival, on a limited number of threads.
+/// The line of a [`SyncQueue`] in which a log waits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Line {
+    /// The logs of the group, transaction and share coordinators.
+    Coordinators,
+    /// All other logs.
+    #[default]
+    Records,
+}
+
+impl Line {
+    /// Returns the line for the logs of a topic.
+    pub fn of(topic: &TopicName) -> Self {
+        if topic.is_internal() { Self::Coordinators } else { Self::Records }
+    }
+}
+
+/// Runs the syncs of each [`Line`] in the order of their arrival, on a limited number of threads.
 pub struct SyncQueue {
     state: Mutex<State>,
     max_threads: usize,
@@ -46,11 +69,57 @@ pub struct SyncQueue {
 
 #[derive(Default)]
 struct State {
-    waiting: VecDeque<Box<dyn QueuedSync>>,
+    waiting: Lines,
+    /// When each running sync was queued.
+    running: Vec<Timestamp>,
     /// The threads that work on the queue, including the one that has been called.
     threads: usize,
     /// True while a thread has been called, but has not looked at the queue yet.
     is_thread_called: bool,
+}
+
+#[derive(Default)]
+struct Lines {
+    coordinators: VecDeque<Waiting>,
+    records: VecDeque<Waiting>,
+    last_served: Line,
+}
+
+struct Waiting {
+    sync: Box<dyn QueuedSync>,
+    /// The uptime at which the sync was queued.
+    since: Timestamp,
+}
+
+impl Lines {
+    fn of(&mut self, line: Line) -> &mut VecDeque<Waiting> {
+        match line {
+            Line::Coordinators => &mut self.coordinators,
+            Line::Records => &mut self.records,
+        }
+    }
+
+    fn push(&mut self, line: Line, sync: Box<dyn QueuedSync>) {
+        self.of(line).push_back(Waiting { sync, since: uptime() });
+    }
+
+    fn pop(&mut self) -> Option<(Line, Waiting)> {
+        let order = match self.last_served {
+            Line::Coordinators => [Line::Records, Line::Coordinators],
+            Line::Records => [Line::Coordinators, Line::Records],
+        };
+        for line in order {
+            if let Some(waiting) = self.of(line).pop_front() {
+                self.last_served = line;
+                return Some((line, waiting));
+            }
+        }
+        None
+    }
+
+    fn is_empty(&self) -> bool {
+        self.coordinators.is_empty() && self.records.is_empty()
+    }
 }
 
 impl SyncQueue {
@@ -59,9 +128,9 @@ impl SyncQueue {
     }
 
     /// Queues a sync. Does not block.
-    pub fn push(self: &Arc<Self>, sync: Box<dyn QueuedSync>) {
+    pub fn push(self: &Arc<Self>, line: Line, sync: Box<dyn QueuedSync>) {
         let mut state = self.state.lock();
-        state.waiting.push_back(sync);
+        state.waiting.push(line, sync);
         if self.reserve_thread(&mut state) {
             // This task normally runs after the caller's, which first appends all the requests that it has received.
             // Those appends then share the sync.
@@ -73,6 +142,14 @@ impl SyncQueue {
     /// Returns for how many milliseconds the oldest running sync has lasted; 0 if none is running.
     pub(crate) fn longest_ms(&self) -> i64 {
         self.turns.longest_ms()
+    }
+
+    /// Returns how many milliseconds ago the oldest unfinished sync was queued; 0 if there is none.
+    pub(crate) fn longest_wait_ms(&self) -> i64 {
+        let state = self.state.lock();
+        let fronts = state.waiting.coordinators.front().into_iter().chain(state.waiting.records.front());
+        let oldest = fronts.map(|waiting| waiting.since).chain(state.running.iter().copied()).min();
+        oldest.map_or(0, |since| uptime().ms_since(since))
     }
 
     /// Returns true if the queue needs another thread, which the caller must then call.
@@ -102,17 +179,23 @@ impl SyncQueue {
         let began = monotonic();
         let mut state = self.state.lock();
         state.is_thread_called = false;
-        while let Some(sync) = state.waiting.pop_front() {
+        while let Some((line, Waiting { sync, since })) = state.waiting.pop() {
+            state.running.push(since);
             self.share_work(state);
             let mut repeated = None;
             match self.run(&*sync) {
                 // This needs no further thread, because this one is about to look at the queue.
                 Next::Repeat(queue) if Arc::ptr_eq(&queue, self) => repeated = Some(sync),
-                Next::Repeat(queue) => queue.push(sync),
+                Next::Repeat(queue) => queue.push(line, sync),
                 Next::End => {}
             }
             state = self.state.lock();
-            state.waiting.extend(repeated);
+            if let Some(at) = state.running.iter().position(|other| *other == since) {
+                state.running.swap_remove(at);
+            }
+            if let Some(sync) = repeated {
+                state.waiting.push(line, sync);
+            }
             if monotonic().duration_since(began) > MAX_STAY {
                 break;
             }
@@ -176,7 +259,7 @@ mod tests {
                 all_running.wait();
                 Next::End
             };
-            queue.push(Box::new(Fake(sync, ended.clone())));
+            queue.push(Line::Records, Box::new(Fake(sync, ended.clone())));
         }
         for _ in 0..3 * LIMIT {
             assert_eq!(ends.recv().await, Some(true));
@@ -195,13 +278,46 @@ mod tests {
             while monotonic().duration_since(began) <= MAX_STAY {}
             if runs.fetch_add(1, SeqCst) < 5 { Next::Repeat(same_queue.clone()) } else { Next::End }
         };
-        queue.push(Box::new(Fake(busy, ended.clone())));
-        queue.push(Box::new(Fake(|| -> Next { panic!("on purpose") }, ended)));
+        queue.push(Line::Records, Box::new(Fake(busy, ended.clone())));
+        queue.push(Line::Records, Box::new(Fake(|| -> Next { panic!("on purpose") }, ended)));
         let mut outcomes = Vec::new();
         while let Some(outcome) = ends.recv().await {
             outcomes.push(outcome);
         }
         assert_eq!(outcomes, [true, false, true, true, true, true, true]);
+    }
+
+    #[tokio::test]
+    async fn a_busy_coordinator_goes_first_and_then_takes_turns_with_the_other_logs() {
+        let queue = SyncQueue::new(1);
+        let (ended, mut ends) = unbounded_channel();
+        let order = Arc::new(Mutex::new(String::new()));
+        for (topic, letter, runs) in [("a", 'a', 1), ("b", 'b', 1), ("c", 'c', 1), ("__consumer_offsets", 'O', 5)] {
+            let (order, same_queue) = (order.clone(), queue.clone());
+            let sync = move || {
+                let mut order = order.lock();
+                order.push(letter);
+                if order.matches(letter).count() < runs { Next::Repeat(same_queue.clone()) } else { Next::End }
+            };
+            queue.push(Line::of(&topic.into()), Box::new(Fake(sync, ended.clone())));
+        }
+        drop(ended);
+        while ends.recv().await.is_some() {}
+        assert_eq!(*order.lock(), "OaObOcOO");
+    }
+
+    #[tokio::test]
+    async fn the_wait_for_a_running_sync_includes_its_time_in_the_queue() {
+        let queue = SyncQueue::new(1);
+        let (ended, mut ends) = unbounded_channel();
+        let same_queue = queue.clone();
+        let sync = move || {
+            assert!(same_queue.longest_wait_ms() >= 3_000);
+            Next::End
+        };
+        queue.push(Line::Records, Box::new(Fake(sync, ended)));
+        queue.state.lock().waiting.records[0].since = uptime().plus_ms(-3_000);
+        assert_eq!(ends.recv().await, Some(true));
     }
 
     #[tokio::test]
@@ -212,7 +328,7 @@ mod tests {
             0 => Next::Repeat(new.clone()),
             _ => Next::End,
         };
-        old.push(Box::new(Fake(has_moved, ended)));
+        old.push(Line::Records, Box::new(Fake(has_moved, ended)));
         assert_eq!([ends.recv().await, ends.recv().await, ends.recv().await], [Some(true), Some(true), None]);
     }
 }

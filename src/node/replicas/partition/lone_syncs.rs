@@ -10,7 +10,7 @@ use std::sync::{Arc, Weak};
 use model::{ErrorCode, Offset};
 use replication::leader::{Leader, LoneSync};
 use storage::log::{Log, StorageError};
-use storage::sync_queue::{Next, QueuedSync, SyncQueue};
+use storage::sync_queue::{Line, Next, QueuedSync, SyncQueue};
 
 use super::{Partition, Role, syncs};
 
@@ -60,7 +60,7 @@ impl Partition {
 
     fn queue_lone_sync(self: &Arc<Self>, sync: LoneSync, leader_term: u64) {
         let queued = QueuedLoneSync { partition: Arc::downgrade(self), sync, leader_term };
-        queue_of(&self.log(), sync).push(Box::new(queued));
+        queue_of(&self.log(), sync).push(Line::of(&self.id.topic), Box::new(queued));
     }
 
     /// Syncs the log, and tells the leader state. A failed sync is not reported to it, so no other sync follows.

@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use model::ErrorCode;
 use storage::log::StorageError;
-use storage::sync_queue::{Next, QueuedSync};
+use storage::sync_queue::{Line, Next, QueuedSync};
 
 use super::{Partition, Role};
 
@@ -85,7 +85,8 @@ impl Partition {
     /// Makes sure that the log gets synced up to its current end. The caller must hold the role.
     pub(super) fn request_sync(self: &Arc<Self>) {
         if self.syncs.begin() {
-            self.log().disk().syncs.push(Box::new(DemandedSync(Arc::downgrade(self))));
+            let sync = DemandedSync(Arc::downgrade(self));
+            self.log().disk().syncs.push(Line::of(&self.id.topic), Box::new(sync));
         }
     }
 
