@@ -38,7 +38,7 @@ pub struct Disk {
     /// The syncs of leaders' logs for `flush.messages`. They need no permit from `writes`, so appends to other logs do
     /// not queue behind them.
     pub syncs: Arc<SyncQueue>,
-    /// The syncs that acks=all waits for while a leader is alone in its ISR.
+    /// The syncs that acks=all waits for while a leader is alone in its ISR, and those of a shutdown.
     pub lone_syncs: Arc<SyncQueue>,
     /// The syncs of such a leader that nothing waits for. Thousands of idle partitions may need one when a broker dies,
     /// and writers must not queue behind them.

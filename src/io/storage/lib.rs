@@ -8,7 +8,7 @@
 //! 4. `maintain` runs about once a second for each directory, for retention, flushing and checkpointing.
 //!    `flush_sealed_in` syncs rolled segments; `clean_filthiest` starts a compaction.
 //! 5. `failed` must be called with every storage error. It takes the log directory offline if the disk failed.
-//! 6. `shutdown` closes all logs and writes the clean shutdown markers.
+//! 6. `stop` closes all logs and writes the clean shutdown markers.
 //!
 //! [`log::Log`] is the log of one partition. It also works without a manager: the metadata log is opened that way.
 //!

@@ -21,6 +21,7 @@ pub(crate) mod names;
 mod open;
 mod space;
 pub mod start;
+mod stop;
 mod survey;
 #[cfg(test)]
 pub(crate) mod tests;

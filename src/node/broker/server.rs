@@ -484,8 +484,7 @@ impl Running {
         requests::audit::write_summaries();
         self.audit_file.close().await;
         Worker::stop_all(self.space).await;
-        let logs = self.logs;
-        host::task::blocking(move || logs.shutdown(epoch)).await?;
+        self.logs.stop(epoch).await?;
         info!("stopped");
         Ok(())
     }

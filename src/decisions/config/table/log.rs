@@ -54,7 +54,7 @@ keys! {
     "log.preallocate" Boolean "false" any(), Medium ClusterWide,
         "Preallocates the file of a new segment. Topics override it with preallocate.";
     "num.recovery.threads.per.data.dir" Int "2" at_least(1), High ClusterWide,
-        "Threads per log directory for loading logs at startup and flushing them at shutdown. If it is not set, a node uses all its processors.";
+        "Threads per log directory for loading logs at startup. If it is not set, a node uses all its processors. Unlike in Kafka, it does not limit how many logs are flushed at once at shutdown.";
     "auto.create.topics.enable" Boolean "true" any(), High ReadOnly,
         "Creates missing topics when a client requests their metadata and permits the creation.";
     "min.insync.replicas" Int "1" at_least(1), High ClusterWide,

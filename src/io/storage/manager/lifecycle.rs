@@ -1,15 +1,15 @@
-//! Log deletion, and the closing of all logs at shutdown (`LogManager.asyncDelete`, `shutdown`).
+//! Deletes logs (`LogManager.asyncDelete`), and writes the checkpoints of a log directory.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use model::{BrokerEpoch, TopicPartition};
+use model::TopicPartition;
 use sorting::Collect as _;
 
 use super::{CreateError, Directory, Hosted, LogManager, Unopened, names};
 use crate::checkpoints::{self, CheckpointError, Offsets};
-use crate::dirs::{self, LogDir};
-use crate::log::{OpenError, StorageError};
+use crate::dirs::LogDir;
+use crate::log::OpenError;
 
 impl LogManager {
     /// Deletes the log of a partition, and its future log. Both become unavailable immediately; their files are removed
@@ -51,60 +51,6 @@ impl LogManager {
             }
         }
         true
-    }
-
-    /// Closes all logs, writes all checkpoints and the clean shutdown markers, and releases the directories. `epoch` is
-    /// the broker epoch, -1 if there is none. A directory gets no marker if it has failed, or if one of its logs needs
-    /// recovery.
-    pub fn shutdown(&self, epoch: BrokerEpoch) {
-        let _lock = self.changes.exclude_all();
-        self.take_failed_dirs_offline();
-        let logs = [self.all_hosted(), self.all_future_logs(), self.all_undecided()].concat();
-        let threads = self
-            .config
-            .recovery_threads_per_dir
-            .saturating_mul(std::num::NonZeroUsize::new(self.dirs.len()).unwrap_or(std::num::NonZeroUsize::MIN));
-        host::task::parallel("log-closing", threads, logs, |(at, Hosted { log, dir })| {
-            if !dir.is_online() {
-                return;
-            }
-            match log.close() {
-                Ok(()) => {}
-                // Corruption affects only this log, so warn and leave the directory online.
-                Err(error @ StorageError::Corrupt(_)) => tracing::warn!(partition = %at, %error, "cannot close log"),
-                Err(error) => {
-                    dir.fail(format!("{at} could not be closed: {error}"));
-                }
-            }
-        });
-        for directory in &self.dirs {
-            let dir = &directory.dir;
-            let is_loaded = directory.loaded.load(Ordering::Acquire);
-            // The marker makes the next startup skip recovery, so it is written only if all logs and checkpoints are
-            // flushed.
-            let marked_clean = dir.is_online()
-                && is_loaded
-                && self.write_checkpoints(dir)
-                && !self.needs_recovery(directory)
-                && dir.watch(dirs::mark_clean_shutdown(dir.path(), epoch)).is_ok();
-            // A node that is only a controller loads no logs, so it leaves none to recover.
-            if is_loaded && !marked_clean {
-                tracing::warn!(dir = %dir.path().display(), "unclean shutdown: the next startup will recover logs");
-            }
-            self.store_intact(dir);
-            directory.lock.lock().take();
-        }
-    }
-
-    /// Returns true if the directory needs recovery at the next startup. That is the case if a log is corrupt (and so
-    /// was not flushed), or if a log could not be opened after an unclean shutdown or for lack of room.
-    fn needs_recovery(&self, directory: &Directory) -> bool {
-        let is_here = |dir: &Arc<LogDir>| Arc::ptr_eq(dir, &directory.dir);
-        let has_unopened = self.unopened.lock().values().any(|unopened| is_here(&unopened.dir));
-        let mut logs = self.all_hosted().into_iter().chain(self.all_future_logs());
-        let has_corrupt = logs.any(|(_, hosted)| is_here(&hosted.dir) && hosted.log.is_corrupt());
-        let awaits_room = self.unopened.lock().values().any(|it| is_here(&it.dir) && it.awaited.is_some());
-        has_corrupt || awaits_room || (has_unopened && directory.clean.is_none())
     }
 
     pub(super) fn write_checkpoints(&self, dir: &Arc<LogDir>) -> bool {
