@@ -26,6 +26,7 @@ pub mod producer_budget;
 mod properties;
 mod read_errors;
 pub mod remains;
+pub mod slow_syncs;
 pub mod space;
 pub mod stats;
 pub mod sync_queue;

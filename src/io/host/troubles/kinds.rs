@@ -91,6 +91,10 @@ troubles! {
     Disk "disk" DEGRADED "has slow or stalled writes to", "check the disk; the node catches up when the disk recovers";
     DiskFull "disk_full" OUTAGE "has a full disk at", FREE_SPACE;
     DiskFilling "disk_filling" WARNING "is running out of space at", FREE_SPACE;
+    SlowSyncs "slow_syncs" WARNING "has writes that wait for fsync in",
+        "use a faster disk, or fewer partitions; to acknowledge writes without fsync, as Kafka does, run `ottla config \
+         set --broker-defaults log.flush.interval.messages=9223372036854775807`, but a power failure can then lose \
+         acknowledged records; see \"A slow disk\" in docs/disks.md";
     Memory "memory" WARNING "is running out of memory", "raise its memory limit; see docs/reference/memory.md";
     Log "log" DEGRADED "cannot open the log of", "see \"A damaged log\" in docs/disks.md";
     MissingDirectory "missing_directory" DEGRADED "lacks the log directory", "see \"A missing disk\" in docs/disks.md";

@@ -10,6 +10,7 @@ use net::SharedLimits;
 use replicas::{ContactWatch, Handovers, ReplicaManager};
 use storage::dirs::LogDir;
 use storage::manager::LogManager;
+use storage::slow_syncs::SlowSyncs;
 use tracing::{error, warn};
 
 use super::listeners;
@@ -42,6 +43,7 @@ impl Housekeeping {
         let logs = self.replicas.logs.clone();
         let part_bytes = self.replicas.metadata.config().logs.write_back_bytes.unsigned_abs();
         let mut watches: Vec<_> = logs.dirs().cloned().map(Handovers::new).collect();
+        let mut slow_syncs: Vec<_> = logs.dirs().cloned().map(SlowSyncs::new).collect();
         let task = Worker::essential(tasks, "housekeeping", |stop| async move {
             // These jobs wait for other nodes, so each has its own loop and cannot delay the other tasks.
             let watching = async {
@@ -53,6 +55,7 @@ impl Housekeeping {
                         watch.leave_to_followers(&self.replicas, &unreached);
                         watch.check(&self.replicas);
                     }
+                    slow_syncs.iter_mut().for_each(SlowSyncs::check);
                 }
             };
             let assigning = async {
