@@ -18,6 +18,7 @@
 mod acceptor;
 mod activity;
 mod buffer_pool;
+mod charge;
 mod connection;
 mod connection_rates;
 mod frame;

@@ -59,7 +59,8 @@ pub struct Limits {
     ///
     /// The memory is split into three pools. A quarter is for requests of up to 64 KiB. An eighth is set aside for
     /// larger requests of up to 2 MiB. The rest is for all requests above 64 KiB. In each pool, one request at a time
-    /// may exceed the limit, so that some request can always be read to its end.
+    /// may exceed the limit, so that some request can always be read to its end. Requests that wait for a sync may fill
+    /// half of the last pool.
     pub queued_max_request_bytes: i64,
     /// `max.connections`: at the limit no connection is accepted, except on the inter-broker listener.
     pub max_connections: u32,
@@ -94,9 +95,11 @@ pub struct Limits {
     /// `connections.max.idle.ms`: a connection is closed after this long without a transfer in either direction, unless
     /// the client is waiting for a response. A negative value disables the timeout.
     pub connections_max_idle_ms: i64,
-    /// Maximum number of requests in flight on one connection.
+    /// Maximum number of requests in flight on one connection. Requests that wait for a sync count against the server's
+    /// memory instead, while it has room (see `charge.rs`).
     pub requests_in_flight: usize,
-    /// Maximum total size of the requests in flight on one connection; one request may exceed it.
+    /// Maximum total size of the requests in flight on one connection; one request may exceed it. A request that waits
+    /// for a sync also counts with the memory that it holds.
     pub request_bytes_in_flight: u64,
     /// Limit on unsent response bytes in memory per connection; above it, no more requests are read from that
     /// connection.

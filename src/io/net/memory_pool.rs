@@ -42,8 +42,8 @@ impl MemoryPool {
         self.waiting.load(Ordering::Relaxed) > 0
     }
 
-    fn try_allocate(&self, bytes: u64) -> bool {
-        let allocated = |used: u64| used.checked_add(bytes).filter(|sum| *sum <= self.limit);
+    fn try_allocate(&self, bytes: u64, limit: u64) -> bool {
+        let allocated = |used: u64| used.checked_add(bytes).filter(|sum| *sum <= limit);
         self.used.try_update(Ordering::AcqRel, Ordering::Relaxed, allocated).is_ok()
     }
 
@@ -70,12 +70,20 @@ impl Permit {
         Self { pool: Some(Arc::clone(pool)), bytes: 0, overdraft: None }
     }
 
+    /// Allocates `bytes`, unless more than half of the pool would then be in use.
+    pub(crate) fn within_half_of(pool: &Arc<MemoryPool>, bytes: u64) -> Option<Self> {
+        if !pool.try_allocate(bytes, pool.limit / 2) {
+            return None;
+        }
+        Some(Self { pool: Some(Arc::clone(pool)), bytes, overdraft: None })
+    }
+
     /// Allocates more bytes. Returns false if the pool has too few, unless this permit holds the overdraft.
     pub(crate) fn try_grow(&mut self, bytes: u64) -> bool {
         let Some(pool) = &self.pool else { return true };
         if self.overdraft.is_some() {
             pool.used.fetch_add(bytes, Ordering::AcqRel);
-        } else if !pool.try_allocate(bytes) {
+        } else if !pool.try_allocate(bytes, pool.limit) {
             return false;
         }
         self.bytes += bytes;

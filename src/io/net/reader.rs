@@ -12,6 +12,7 @@ use bytes::{Buf, BytesMut};
 
 use host::clock::{Instant, monotonic};
 
+use crate::charge::Charge;
 use crate::connection::Shared;
 use crate::frame::LargeFrame;
 use crate::limits::{FIRST_READ, MIN_READ, SMALL_FRAME};
@@ -329,17 +330,21 @@ impl<S: Service> Reader<S> {
             let slot = self.service.metrics_slot(&self.connection)?;
             Some(Timer::after_handling(slot, arrived, started))
         });
+        let charge = match self.service.memory_awaiting_sync(&mut self.connection) {
+            Some(memory) => Charge::awaiting_sync(len, memory as u64, &self.shared.registry.large),
+            None => Charge::ordinary(len),
+        };
         match outcome {
             RequestOutcome::Ready(Response::Close) | RequestOutcome::Close => {
-                responses.push(Response::Close, len, timer);
+                responses.push(Response::Close, charge, timer);
                 return Break(End::Drain);
             }
             RequestOutcome::Ready(response @ Response::Last(_)) => {
-                responses.push(response, len, timer);
+                responses.push(response, charge, timer);
                 return Break(End::Drain);
             }
-            RequestOutcome::Ready(response) => responses.push(response, len, timer),
-            RequestOutcome::Later(response) => responses.push_later(response, len, timer),
+            RequestOutcome::Ready(response) => responses.push(response, charge, timer),
+            RequestOutcome::Later(response) => responses.push_later(response, charge, timer),
         }
         Continue(())
     }

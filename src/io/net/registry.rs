@@ -70,7 +70,7 @@ pub(crate) struct Slot {
 pub struct Stats {
     /// Open connections.
     pub connections: u32,
-    /// Memory held by requests that are being read or handled.
+    /// Memory held by requests that are being read or handled, or that wait for a sync.
     pub request_bytes: u64,
     /// Memory held by unsent responses.
     pub response_bytes: u64,

@@ -15,6 +15,7 @@ use host::clock::{Instant, monotonic};
 use host::task::{BoxFuture, JoinHandle, catch_panic};
 use parking_lot::{Mutex, MutexGuard};
 
+use crate::charge::Charge;
 use crate::timer::Timer;
 use crate::{Chunk, Limits, Response};
 
@@ -36,6 +37,8 @@ struct State {
     awaited: Option<Awaited>,
     entries: VecDeque<Entry>,
     in_flight: usize,
+    /// The sum of the slots that the requests in flight take. See [`Charge`].
+    slots: usize,
     request_bytes: u64,
     response_bytes: u64,
     /// The end of the client's throttle time. No requests are read until then.
@@ -67,7 +70,7 @@ pub(crate) enum Phase {
 #[derive(Debug)]
 struct Entry {
     response: Pending,
-    request_bytes: u64,
+    charge: Charge,
 }
 
 #[derive(Debug)]
@@ -90,7 +93,7 @@ impl Drop for Later {
 struct Awaited {
     response: BoxFuture<'static, Response>,
     timer: Option<Timer>,
-    request_bytes: u64,
+    charge: Charge,
 }
 
 impl Awaited {
@@ -116,6 +119,7 @@ impl std::fmt::Debug for Awaited {
 pub(crate) struct Batch {
     pub(crate) chunks: VecDeque<Chunk>,
     requests: usize,
+    slots: usize,
     request_bytes: u64,
     response_bytes: u64,
     /// True if the connection is closed once the batch is sent.
@@ -144,7 +148,7 @@ impl ResponseQueue {
         if state.phase != Phase::Open {
             return Poll::Ready(false);
         }
-        let has_room = state.in_flight < limits.requests_in_flight.max(1)
+        let has_room = state.slots < limits.requests_in_flight.max(1)
             && state.request_bytes <= limits.request_bytes_in_flight
             && state.response_bytes <= limits.response_bytes_per_connection;
         if may_overlap && has_room || state.in_flight == 0 {
@@ -182,25 +186,25 @@ impl ResponseQueue {
     }
 
     /// Queues the response for the most recently registered request.
-    pub(crate) fn push(&self, response: Response, request_bytes: u64, timer: Option<Timer>) {
+    pub(crate) fn push(&self, response: Response, charge: Charge, timer: Option<Timer>) {
         let bytes = in_memory(&response);
         self.total_bytes.fetch_add(bytes, Relaxed);
         if let Response::Throttled(_, throttle_time) = &response {
             // Mute now, or the reader would keep reading requests until the writer takes this response.
             self.state.lock().mute(*throttle_time);
         }
-        self.push_entry(Pending::Ready(response, timer), request_bytes, bytes);
+        self.push_entry(Pending::Ready(response, timer), charge, bytes);
     }
 
     /// Queues the future of the response for the most recently registered request.
-    pub(crate) fn push_later(&self, response: BoxFuture<'static, Response>, request_bytes: u64, timer: Option<Timer>) {
+    pub(crate) fn push_later(&self, response: BoxFuture<'static, Response>, charge: Charge, timer: Option<Timer>) {
         let mut state = self.state.lock();
         // If the writer has not stored its waker, it is still busy with the previous response.
         let idle_writer = if state.in_flight == 1 { state.writer.take() } else { None };
         drop(state);
         match idle_writer {
-            Some(writer) => self.leave_to_writer(Awaited { response, timer, request_bytes }, writer),
-            None => self.spawn(response, request_bytes, timer),
+            Some(writer) => self.leave_to_writer(Awaited { response, timer, charge }, writer),
+            None => self.spawn(response, charge, timer),
         }
     }
 
@@ -209,7 +213,7 @@ impl ResponseQueue {
     fn leave_to_writer(&self, mut awaited: Awaited, writer: Waker) {
         let polled = awaited.poll(&mut Context::from_waker(&writer));
         if let Poll::Ready(response) = polled {
-            self.push(response, awaited.request_bytes, awaited.timer);
+            self.push(response, awaited.charge, awaited.timer);
             return writer.wake();
         }
         let mut state = self.state.lock();
@@ -217,7 +221,7 @@ impl ResponseQueue {
             drop(state);
             return writer.wake();
         }
-        state.request_bytes += awaited.request_bytes;
+        state.count(&awaited.charge);
         state.awaited = Some(awaited);
         // Meanwhile the writer may have woken and found nothing, or have missed a change of the phase.
         if state.writer.is_some() || state.phase != Phase::Open {
@@ -227,7 +231,7 @@ impl ResponseQueue {
         state.writer = Some(writer);
     }
 
-    fn spawn(&self, response: BoxFuture<'static, Response>, request_bytes: u64, mut timer: Option<Timer>) {
+    fn spawn(&self, response: BoxFuture<'static, Response>, charge: Charge, mut timer: Option<Timer>) {
         let task = host::task::spawn(async move {
             let response = response.await;
             if let Some(timer) = &mut timer {
@@ -235,14 +239,14 @@ impl ResponseQueue {
             }
             (response, timer)
         });
-        self.push_entry(Pending::Later(Later(task)), request_bytes, 0);
+        self.push_entry(Pending::Later(Later(task)), charge, 0);
     }
 
-    fn push_entry(&self, response: Pending, request_bytes: u64, response_bytes: u64) {
+    fn push_entry(&self, response: Pending, charge: Charge, response_bytes: u64) {
         let mut state = self.state.lock();
-        state.request_bytes += request_bytes;
+        state.count(&charge);
         state.response_bytes += response_bytes;
-        state.entries.push_back(Entry { response, request_bytes });
+        state.entries.push_back(Entry { response, charge });
         let writer = state.writer.take();
         drop(state);
         wake(writer);
@@ -283,7 +287,7 @@ impl ResponseQueue {
             if let Response::Throttled(_, throttle_time) = &response {
                 state.mute(*throttle_time);
             }
-            batch.add(response, entry.request_bytes);
+            batch.add(response, &entry.charge);
             batch.timers.extend(timer);
         }
         if batch.requests > 0 {
@@ -314,13 +318,13 @@ impl ResponseQueue {
             state.awaited = Some(awaited);
             return state;
         };
-        let Awaited { response: future, timer, request_bytes } = awaited;
+        let Awaited { response: future, timer, charge } = awaited;
         drop(future);
         let bytes = in_memory(&response);
         self.total_bytes.fetch_add(bytes, Relaxed);
         let mut state = self.state.lock();
         state.response_bytes += bytes;
-        state.entries.push_front(Entry { response: Pending::Ready(response, timer), request_bytes });
+        state.entries.push_front(Entry { response: Pending::Ready(response, timer), charge });
         state
     }
 
@@ -346,6 +350,7 @@ impl ResponseQueue {
         self.total_bytes.fetch_sub(batch.response_bytes, Relaxed);
         let mut state = self.state.lock();
         state.in_flight -= batch.requests;
+        state.slots -= batch.slots;
         state.request_bytes -= batch.request_bytes;
         state.response_bytes -= batch.response_bytes;
         let reader = state.reader.take();
@@ -404,15 +409,21 @@ impl Drop for ResponseQueue {
 }
 
 impl State {
+    fn count(&mut self, charge: &Charge) {
+        self.slots += charge.slots;
+        self.request_bytes += charge.bytes;
+    }
+
     fn mute(&mut self, throttle_time: Duration) {
         self.muted_until = self.muted_until.max(Some(monotonic().plus(throttle_time)));
     }
 }
 
 impl Batch {
-    fn add(&mut self, response: Response, request_bytes: u64) {
+    fn add(&mut self, response: Response, charge: &Charge) {
         self.requests += 1;
-        self.request_bytes += request_bytes;
+        self.slots += charge.slots;
+        self.request_bytes += charge.bytes;
         self.response_bytes += in_memory(&response);
         match response {
             Response::None => {}

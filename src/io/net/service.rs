@@ -51,6 +51,12 @@ pub trait Service: Send + Sync + 'static {
         false
     }
 
+    /// If the response to the connection's last request waits for a sync, returns how many bytes of memory the request
+    /// holds meanwhile. The service must have dropped the frame and all its slices. Called once after each request.
+    fn memory_awaiting_sync(&self, _connection: &mut Self::Connection) -> Option<usize> {
+        None
+    }
+
     /// Returns true if request latencies are measured; see [`Service::request_metrics`].
     fn measures_requests(&self) -> bool {
         false

@@ -125,7 +125,11 @@ impl Connection {
         let request = frame.clone();
         match Header::decode(apis, frame) {
             Ok(header) => {
-                let context = Context::new(header, self.session.clone());
+                let mut context = Context::new(header, self.session.clone());
+                if self.session.sync_waits.has_any() {
+                    // Thousands of requests may queue up behind a sync, and the quotas keep a clone of each context.
+                    context = context.without_frame();
+                }
                 self.client_id.get_or_insert_with(|| model::cut(context.client_id(), MAX_CLIENT_ID_BYTES).into());
                 Some(context)
             }

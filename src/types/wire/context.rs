@@ -32,6 +32,14 @@ impl Context {
         Self { header, session }
     }
 
+    /// Returns a copy that does not refer to the request's frame. An ordinary clone keeps the whole read buffer in
+    /// memory, because the client id is a slice of it.
+    #[must_use]
+    pub fn without_frame(&self) -> Self {
+        let client_id = self.header.client_id.as_deref().map(Bytes::copy_from_slice);
+        Self { header: Header { client_id, ..self.header }, session: self.session.clone() }
+    }
+
     /// Returns the context of a request that this node sends to itself. The request has version `api.max`.
     pub fn own(api: crate::Api, session: Arc<Session>) -> Self {
         let header =
@@ -77,7 +85,7 @@ impl Context {
     }
 
     /// Returns the size of the header in bytes, without tagged fields.
-    pub(crate) fn header_size(&self) -> usize {
+    pub fn header_size(&self) -> usize {
         let client_id = self.header.client_id.as_ref().map_or(0, Bytes::len);
         10 + client_id + usize::from(self.key().request_header_version(self.version()) > 1)
     }

@@ -38,6 +38,7 @@ pub mod schema;
 mod serve;
 mod session;
 mod stale_leader;
+mod sync_waits;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -61,5 +62,6 @@ pub use serve::{
 };
 pub use session::{Session, decode_principal, encode_principal, insist_on_groups, java_address};
 pub use stale_leader::{StaleLeader, WaitingWrite};
+pub use sync_waits::{SyncWait, SyncWaits};
 pub use table::{Api, Header, HeaderError};
 pub use throttling::{ThrottleTime, forwarded_throttle_time};

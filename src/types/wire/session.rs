@@ -47,6 +47,8 @@ pub struct Session {
     pub delayed_partitions: Arc<AtomicUsize>,
     /// Tracks this connection's requests to partitions whose leader is cut off from its cluster.
     pub stale_leader: Arc<crate::StaleLeader>,
+    /// Tracks this connection's Produce requests that wait for a sync.
+    pub sync_waits: Arc<crate::SyncWaits>,
     /// The port of the client's connection; 0 if it is unknown.
     pub port: u16,
     /// The name and version of the client's software (KIP-511), see [`Session::software`].
@@ -76,6 +78,7 @@ impl Session {
             forwarding_error: None,
             is_own: false,
             stale_leader: Arc::default(),
+            sync_waits: Arc::default(),
             delayed_partitions: Arc::default(),
             port: 0,
             software: Arc::default(),

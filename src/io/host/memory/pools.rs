@@ -43,7 +43,7 @@ macro_rules! pools {
 // The columns are: shares of the limit, default size, the setting that overrides both, content, and effect when full.
 pools! {
     Requests 6, Some(256 * MIB), Some("queued.max.request.bytes"),
-        "Requests that are being read or handled",
+        "Requests that are being read or handled, or that wait for fsync",
         "Clients wait. Requests over 2 MiB get at most five eighths of the pool";
     Responses 3, Some(256 * MIB), None,
         "Unsent responses, except for records that are sent from files",

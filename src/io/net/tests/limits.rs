@@ -78,6 +78,45 @@ async fn requests_in_flight_are_bounded() {
     }
 }
 
+/// Opens a connection, and sends `count` requests of 4 bytes that each hold `kib` KiB while they wait for a sync.
+/// Checks that the server handles `expected` of them, and still serves a large request of another client.
+async fn pipeline(setup: &Setup, count: u16, kib: u8, expected: usize) -> Client {
+    let before = *setup.service.handled.borrow();
+    let mut client = setup.client().await;
+    let requests = (0..count).flat_map(|number| request(SYNC, &[&[kib][..], &number.to_be_bytes()].concat()));
+    client.raw(&Vec::from_iter(requests)).await;
+    setup.service.handled(before + expected).await;
+    assert!(setup.client().await.echo(&vec![7; 3 << 20]).await);
+    assert_eq!(*setup.service.handled.borrow(), before + expected + 1);
+    client
+}
+
+#[tokio::test]
+async fn requests_that_wait_for_a_sync_are_bounded_by_their_memory_and_answered_in_order() {
+    let setup = serve(Limits::default());
+    // The 1,024th request of 8 KiB exceeds the connection's 8 MiB.
+    let mut client = pipeline(&setup, 1_500, 8, 1_024).await;
+    setup.until(|stats| stats.request_bytes == 8 << 20).await;
+    setup.service.is_synced.send_replace(true);
+    for number in 0..1_500u16 {
+        assert_eq!(client.response().await.unwrap()[2..], number.to_be_bytes());
+    }
+    setup.until(|stats| stats.request_bytes == 0).await;
+}
+
+#[tokio::test]
+async fn requests_that_wait_for_a_sync_take_slots_once_their_share_of_the_memory_is_used_up() {
+    // The pool for large requests has 5 MiB, so waiting requests get 2.5 MiB.
+    let setup = serve(Limits { queued_max_request_bytes: 8 << 20, ..Limits::default() });
+    let first = pipeline(&setup, 1_000, 4, 640 + 64).await;
+    let small = pipeline(&setup, 1_000, 2, 64).await;
+    let large = pipeline(&setup, 1_000, 128, 2).await;
+    setup.until(|stats| stats.request_bytes == 2_560 << 10).await;
+    setup.service.is_synced.send_replace(true);
+    drop((first, small, large));
+    setup.until(|stats| stats.request_bytes == 0).await;
+}
+
 #[tokio::test]
 async fn small_requests_are_read_while_the_memory_for_large_ones_is_used_up() {
     let setup = serve(Limits { queued_max_request_bytes: 4 << 20, ..Limits::default() });

@@ -100,6 +100,10 @@ impl net::Service for Service {
         connection.expects_throttle
     }
 
+    fn memory_awaiting_sync(&self, Served { connection, .. }: &mut Served) -> Option<usize> {
+        connection.session().sync_waits.take_memory()
+    }
+
     fn measures_requests(&self) -> bool {
         self.0.metrics.are_served()
     }

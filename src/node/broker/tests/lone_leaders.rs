@@ -1,5 +1,6 @@
 //! A leader that is alone in its ISR answers acks=all only after a sync, unless `flush.messages` is set.
 
+use bytes::Bytes;
 use host::simulation::{Delay, DiskFaults};
 use host::troubles::Trouble;
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
@@ -7,7 +8,7 @@ use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId, Pro
 use model::batch::BatchSettings;
 use model::{ErrorCode, ProducerEpoch, ProducerId, Sequence};
 
-use crate::lab::{DIRS, Lab, Pending, SECOND, batch, produce};
+use crate::lab::{DIRS, Lab, Pending, SECOND, batch, offset_commit, produce};
 
 const ALL: i16 = -1;
 const ENDLESS_MS: u64 = 1 << 40;
@@ -187,4 +188,61 @@ fn the_backlog_after_the_death_of_a_follower_is_no_stalled_disk() {
     assert!(lab.world.elapsed() - began > 15 * SECOND, "the syncs should have been slow");
     assert!(write.lock().as_ref().unwrap().responses[0].partition_responses.iter().all(|it| it.error_code == 0));
     assert!(lab.topic(3, "neighbour").partitions.iter().all(|partition| partition.leader_id.0 == 1));
+}
+
+#[test]
+fn all_requests_of_a_connection_share_a_sync_even_if_most_only_queue_behind_it() {
+    let lab = start(&[1]);
+    lab.create("other", 1, &[1], &[]);
+    slow_syncs(&lab, 2_000);
+    let frame = |topic, acks| {
+        wire::client::encode_request(&produce(topic, [0], acks, &batch(Default::default())), 9, 1, "test").unwrap()
+    };
+    let round = [vec![frame("t", ALL)], vec![frame("other", 1); 63]].concat();
+    // The first frame has all requests. The empty ones only wait for the responses.
+    let mut frames = vec![Bytes::new(); 16 * round.len()];
+    frames[0] = round.concat().repeat(16).into();
+    let began = lab.world.elapsed();
+    assert_eq!(lab.answers_until_closed(1, frames), 16 * round.len());
+    assert!(lab.world.elapsed() - began < 5 * SECOND, "two syncs should have been enough");
+}
+
+#[test]
+fn a_backlog_of_syncs_holds_up_no_commit_and_health_warns_while_it_lasts() {
+    const PARTITIONS: i32 = 80;
+    let lab = Lab::start();
+    lab.create("t", PARTITIONS, &[1], &ONE_IS_ENOUGH);
+    lab.create("__consumer_offsets", 1, &[1], &ONE_IS_ENOUGH);
+    // With this limit, each disk runs two syncs at once.
+    lab.stop(1);
+    lab.node(1).limit_open_files(128);
+    lab.restart(1);
+    lab.world.run_for(15 * SECOND);
+    let commit = || lab.call(1, 8, &offset_commit()).topics[0].partitions[0].error_code;
+    assert_eq!(commit(), 0);
+    let dir = lab.dir_of("__consumer_offsets", 0);
+    let faults = DiskFaults { under: Some(dir.into()), sync_delay: Delay::up_to(400), ..DiskFaults::default() };
+    lab.node(1).set_disk_faults(faults);
+    let write = lab.send(1, 9, &produce("t", 0..PARTITIONS, ALL, &batch(Default::default())));
+    lab.world.run_for(SECOND);
+    assert_eq!((commit(), error_of(&write)), (0, None));
+    lab.world.run_for(3 * SECOND);
+    assert_eq!(lab.troubles(1, Trouble::SlowSyncs), [""; 0], "a short wait should cause no warning");
+    lab.world.run_for(8 * SECOND);
+    assert_eq!(lab.troubles(1, Trouble::SlowSyncs), [dir]);
+    lab.within(30 * SECOND, "the write is answered", || error_of(&write) == Some(0));
+    lab.world.run_for(33 * SECOND);
+    assert_eq!(lab.troubles(1, Trouble::SlowSyncs), [""; 0]);
+}
+
+#[test]
+fn a_shutdown_syncs_many_logs_at_once() {
+    const PARTITIONS: i32 = 64;
+    let lab = Lab::start();
+    lab.create("t", PARTITIONS, &[1], &[]);
+    lab.call(1, 9, &produce("t", 0..PARTITIONS, 1, &batch(Default::default())));
+    // Each log takes about two seconds to close, and the shutdown has to end within 30.
+    lab.node(1).set_disk_faults(DiskFaults { sync_delay: Delay::up_to(500), ..DiskFaults::default() });
+    lab.stop(1);
+    assert_survives_power_cut(&lab, 1, 1);
 }

@@ -38,6 +38,8 @@ pub struct LeaderAppend {
     pub acks: Acks,
     /// True if `flush.messages` demands a sync first.
     pub needs_sync: bool,
+    /// True if the outcome waits for a sync, either that of `flush.messages` or that of a lone leader.
+    pub awaits_sync: bool,
     /// The leader term of the append, for [`Partition::acknowledged`].
     pub leader_term: u64,
 }
@@ -122,12 +124,14 @@ impl Partition {
         }
         drop(appending);
         let mut acknowledged = None;
+        let mut awaits_sync = needs_sync;
         if needs_sync {
             drop(state);
             self.request_sync();
         } else {
             let effects = state.on_appended(end, host::clock::uptime(), &*self.brokers);
             acknowledged = state.acknowledged(end);
+            awaits_sync = acks == Acks::All && state.awaits_sync(end);
             self.start_lone_sync(&mut state, *leader_term);
             drop(state);
             self.apply_effects(&log, &effects);
@@ -143,7 +147,7 @@ impl Partition {
             acknowledged = self.acknowledge_early(leader, acknowledged_early, end, acks);
             acknowledged.transpose().map_err(LeaderAppendError::Rejected)?;
         }
-        Ok(LeaderAppend { appended, acknowledged, acks, needs_sync, leader_term: *leader_term })
+        Ok(LeaderAppend { appended, acknowledged, acks, needs_sync, awaits_sync, leader_term: *leader_term })
     }
 
     /// Acknowledges the records below `end` before they are committed, unless the next leader might lack them.

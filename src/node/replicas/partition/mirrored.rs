@@ -165,11 +165,13 @@ impl Partition {
         // high watermark of its own, which jumps if `write` has started the log over at a later offset.
         effects.high_watermark = Some(leader.high_watermark());
         let acknowledged = leader.check_min_isr().err().map(Err).or(leader.acknowledged(end));
+        let awaits_sync = leader.awaits_sync(end);
         drop(leader);
         self.apply_effects(&log, &effects);
         self.wake_followers();
         self.log_dir_move.wake();
-        Ok(LeaderAppend { appended, acknowledged, acks: Acks::All, needs_sync: false, leader_term: *leader_term })
+        let leader_term = *leader_term;
+        Ok(LeaderAppend { appended, acknowledged, acks: Acks::All, needs_sync: false, awaits_sync, leader_term })
     }
 }
 

@@ -21,6 +21,8 @@ use tokio::sync::{oneshot, watch};
 pub const ECHO: u8 = b'e';
 /// Responds when [`Tester::release`] is called with the request's second byte.
 pub const LATER: u8 = b'l';
+/// Responds when `Tester::is_synced` is set. The second byte is the memory that it holds until then, in KiB.
+pub const SYNC: u8 = b'y';
 /// As [`LATER`], but later requests wait for it, and it may be abandoned.
 pub const LISTING: u8 = b'i';
 pub const NOTHING: u8 = b'n';
@@ -47,6 +49,7 @@ pub const PANIC_LATER: u8 = b'q';
 pub struct Tester {
     pub handled: watch::Sender<usize>,
     pub connected: watch::Sender<usize>,
+    pub is_synced: watch::Sender<bool>,
     waiting: Mutex<BTreeMap<u8, oneshot::Sender<()>>>,
     pub held: Mutex<Vec<Frame>>,
     pub file: Mutex<Vec<Chunk>>,
@@ -70,26 +73,35 @@ impl Tester {
     }
 }
 
-impl Service for Tester {
+pub struct Connection {
     /// The size limit of the next request.
-    type Connection = Option<i32>;
+    max_bytes: Option<i32>,
+    memory_awaiting_sync: Option<usize>,
+}
 
-    fn connected(&self, peer: PeerInfo) -> Option<i32> {
+impl Service for Tester {
+    type Connection = Connection;
+
+    fn connected(&self, peer: PeerInfo) -> Connection {
         self.connected.send_modify(|n| *n += 1);
         // Give SASL connections a request size limit. While a connection has one, the server treats it as
         // unauthenticated.
-        (&*peer.listener == "SASL").then_some(9)
+        Connection { max_bytes: (&*peer.listener == "SASL").then_some(9), memory_awaiting_sync: None }
     }
 
-    fn request_max_bytes(&self, connection: &Option<i32>) -> Option<i32> {
-        *connection
+    fn request_max_bytes(&self, connection: &Connection) -> Option<i32> {
+        connection.max_bytes
+    }
+
+    fn memory_awaiting_sync(&self, connection: &mut Connection) -> Option<usize> {
+        connection.memory_awaiting_sync.take()
     }
 
     fn may_abandon(&self, request: &[u8]) -> bool {
         request.first() == Some(&LISTING)
     }
 
-    async fn request(&self, connection: &mut Option<i32>, frame: Frame) -> RequestOutcome {
+    async fn request(&self, connection: &mut Connection, frame: Frame) -> RequestOutcome {
         self.handled.send_modify(|n| *n += 1);
         let bytes = frame.bytes.clone();
         let second = bytes.get(1).copied().unwrap_or_default();
@@ -100,6 +112,14 @@ impl Service for Tester {
                 drop(frame);
                 RequestOutcome::Later(Box::pin(async move {
                     let _ = released.await;
+                    response(vec![Chunk::Bytes(bytes)])
+                }))
+            }
+            SYNC => {
+                connection.memory_awaiting_sync = Some(usize::from(second) << 10);
+                let mut is_synced = self.is_synced.subscribe();
+                RequestOutcome::Later(Box::pin(async move {
+                    let _ = is_synced.wait_for(|is_synced| *is_synced).await;
                     response(vec![Chunk::Bytes(bytes)])
                 }))
             }
@@ -123,7 +143,7 @@ impl Service for Tester {
                 RequestOutcome::Ready(Response::Last(chunks))
             }
             SHORT => {
-                *connection = Some(second.into());
+                connection.max_bytes = Some(second.into());
                 RequestOutcome::Ready(Response::None)
             }
             KIB => RequestOutcome::Ready(response(vec![Chunk::Bytes(vec![7; usize::from(second) << 10].into())])),

@@ -1,6 +1,7 @@
 //! Produce v3 to v13: validates batches, appends them to the log, and returns their offsets (KIP-98, KIP-467,
 //! KIP-516).
 
+mod memory;
 mod traffic;
 mod transaction;
 
@@ -28,7 +29,7 @@ use replication::validate::Thread;
 use requests::Authorization;
 use requests::FileSlice;
 use requests::refusals::{self, Refusal};
-use requests::text::{text, text_or_null, topic_name};
+use requests::text::{text, text_or_null};
 use storage::log::LogAppendInfo;
 use wire::{Context, Handle, HandlerResponse, SequenceRange};
 
@@ -108,6 +109,7 @@ impl Node {
         };
         let mut failed = false;
         let mut delayed = Vec::new();
+        let mut awaits_sync = false;
         let mut verified = VerifiedPartitions::default();
         if let Some(id) = &request.transactional_id
             && is_transactional
@@ -122,12 +124,12 @@ impl Node {
         let mut responses = Vec::with_capacity(topics.len());
         let mut time_slice = TimeSlice::default();
         for topic in topics {
-            let mut topic_response =
-                TopicProduceResponse::default().with_name(topic.name.clone()).with_topic_id(topic.topic_id);
-            let resolved = self.resolve(&topic, context, &rights);
-            if let (Ok((name, _)), false) = (&resolved, context.topics_by_id()) {
-                topic_response.name = topic_name(name);
+            let mut topic_response = TopicProduceResponse::default().with_topic_id(topic.topic_id);
+            if !context.topics_by_id() {
+                // Copy the name, because a slice would keep the request's frame in memory while the response waits.
+                topic_response.name = text(topic.name.as_str()).into();
             }
+            let resolved = self.resolve(&topic, context, &rights);
             topic_response.partition_responses.reserve_exact(topic.partition_data.len());
             let mut traffic = RequestTraffic::default();
             for partition in topic.partition_data {
@@ -157,6 +159,7 @@ impl Node {
                     Ok((partition, append_result)) => {
                         self.note_served(context);
                         traffic.add(&partition, &append_result.appended, bytes);
+                        awaits_sync |= append_result.awaits_sync;
                         let mut response = append_response(&append_result.appended);
                         match append_result.acknowledged {
                             Some(Ok(())) => {}
@@ -180,15 +183,21 @@ impl Node {
             traffic.record(context);
             responses.push(topic_response);
         }
+        let sync_waits = &context.session().sync_waits;
+        let sync_wait = awaits_sync.then(|| sync_waits.begin());
+        let is_held_by_sync = sync_waits.has_any();
+        if is_held_by_sync {
+            sync_waits.note_memory(memory::while_waiting(context, &responses, &delayed));
+        }
         if delayed.is_empty() || (failed && acks == 0) {
             return self.answer_producer(context, acks, responses);
         }
         let Some(node) = self.me() else { return HandlerResponse::Close };
-        let context = context.clone();
+        let context = if is_held_by_sync { context.without_frame() } else { context.clone() };
         let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
         let waiting_write = context.session().stale_leader.begin_waiting_write();
         HandlerResponse::Later(Box::pin(async move {
-            let _waiting_write = waiting_write;
+            let _guards = (waiting_write, sync_wait);
             let set_error = |at: &(usize, usize), error: ErrorCode| {
                 let topic = responses.get_mut(at.0);
                 if let Some(response) = topic.and_then(|topic| topic.partition_responses.get_mut(at.1)) {
