@@ -49,6 +49,7 @@ volumes:
   data-1:
   data-2:
   data-3:
+# A power cut of this machine hits all replicas at once. So each node syncs a record before it acknowledges it.
 configs:
   node-1:
     content: |
@@ -61,6 +62,7 @@ configs:
       listeners=INTERNAL://0.0.0.0:19092,EXTERNAL://0.0.0.0:9092,CONTROLLER://0.0.0.0:9093
       advertised.listeners=INTERNAL://ottla-1:19092,EXTERNAL://127.0.0.1:9092
       log.dirs=/data
+      log.flush.interval.messages=1
   node-2:
     content: |
       process.roles=broker,controller
@@ -72,6 +74,7 @@ configs:
       listeners=INTERNAL://0.0.0.0:19092,EXTERNAL://0.0.0.0:9094,CONTROLLER://0.0.0.0:9093
       advertised.listeners=INTERNAL://ottla-2:19092,EXTERNAL://127.0.0.1:9094
       log.dirs=/data
+      log.flush.interval.messages=1
   node-3:
     content: |
       process.roles=broker,controller
@@ -83,3 +86,4 @@ configs:
       listeners=INTERNAL://0.0.0.0:19092,EXTERNAL://0.0.0.0:9096,CONTROLLER://0.0.0.0:9093
       advertised.listeners=INTERNAL://ottla-3:19092,EXTERNAL://127.0.0.1:9096
       log.dirs=/data
+      log.flush.interval.messages=1

@@ -123,6 +123,8 @@ serviceMonitor:
 # StatefulSets are deleted.
 maintenance: false
 # If true, two pods of one StatefulSet never share a Kubernetes node. If false, the scheduler only avoids it.
+# Brokers that share a machine can lose acknowledged records when it loses power, unless `config` has
+# `log.flush.interval.messages: 1`.
 requireSeparateHosts: false
 # A controlled shutdown takes up to 60 seconds. The node then flushes its logs.
 terminationGracePeriodSeconds: 120

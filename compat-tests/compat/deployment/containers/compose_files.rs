@@ -89,3 +89,13 @@ fn the_compose_files_and_the_chart_have_the_version_of_the_archives() {
     }
     assert!(include_str!("../../../../docker/chart/Chart.yaml").contains(&format!("\nversion: {VERSION}\n")));
 }
+
+#[test]
+fn each_node_of_the_compose_cluster_syncs_because_all_share_a_machine() {
+    let file = include_str!("../../../../docker/cluster.yaml");
+    let nodes = Vec::from_iter(file.split("content: |").skip(1));
+    assert_eq!(nodes.len(), 3);
+    for settings in nodes {
+        assert!(settings.lines().any(|line| line.trim() == "log.flush.interval.messages=1"), "{settings}");
+    }
+}
