@@ -22,8 +22,8 @@ A node that is only a controller uses the first two rows.
 Each pool admits one item that is larger than the pool, such as a huge request, batch or schema. So keep
 `socket.request.max.bytes` (100 MiB) and `message.max.bytes` well below the memory limit.
 
-No pool bounds the memory for partitions, groups, metadata and connections. [Sizing a node](../performance.md#sizing-a-node)
-has what each of them takes.
+No pool bounds the memory for partitions, groups in use, metadata and connections.
+[Sizing a node](../performance.md#sizing-a-node) has what each of them takes.
 
 ## Socket buffers
 

@@ -69,8 +69,10 @@ machine::calls! {
     GroupHistory(GroupHistory) -> Vec<GroupEvent>;
     /// Whether a group exists, and how many there are.
     CountGroups(CountGroups) -> GroupCount;
-    /// The members, offsets and recent events of all groups.
+    /// The members, offsets and recent events of the groups, for the group watch.
     ObserveGroups(ObserveGroups) -> Vec<ObservedGroup>;
+    /// The sizes and offsets of the groups, for the metrics.
+    ReportGroups(ReportGroups) -> GroupsReport;
     /// The member to which a partition is assigned.
     FindOwner(FindOwner) -> Option<Client>;
     /// The topics that groups depend on; `None` if a subscription cannot be decoded.

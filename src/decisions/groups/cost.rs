@@ -44,7 +44,7 @@ impl Groups {
             Request::StreamsGroupHeartbeat(request) => self.is_heavy_streams_heartbeat(state, request, MANY),
             // A description copies the whole topology.
             Request::StreamsGroupDescribe(_) => true,
-            Request::ListGroups(_) => state.groups.size() > MANY,
+            Request::ListGroups(_) | Request::ReportGroups(_) => state.groups.size() > MANY,
             Request::DeleteGroup(_) | Request::OffsetDelete(_) | Request::OverduePartitions(_) => true,
             Request::EndTransaction(request) => state.offsets.has_many_pending(request.producer.id, MANY),
             Request::OffsetCommit(request) => has_many_partitions(&request.topics),

@@ -51,7 +51,7 @@ mod timers;
 mod used_topics;
 pub mod watch;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use machine::{Call, EventContext, ExpiryClock, Machine, Outcome, Scope};
@@ -62,7 +62,9 @@ pub use consumer::RegexRefresh;
 pub use event::*;
 pub use history::GroupEvent;
 use history::{Histories, NOT_REJOINED, NOT_SYNCED, SESSION_EXPIRED};
-pub use observe::{Client, CountGroups, FindOwner, GroupCount, ObserveGroups, ObservedGroup};
+pub use observe::{
+    Client, CountGroups, FindOwner, GroupCount, GroupsReport, ObserveGroups, ObservedGroup, ReportGroups, ReportedGroup,
+};
 pub use offsets::{CommittedOffset, LogStarts, Offsets, OverduePartitions};
 pub use record::{BatchKind, Record, RecordError};
 pub use request::*;
@@ -99,7 +101,7 @@ pub struct Groups {
     loaded_at: Timestamp,
     expiry_clock: ExpiryClock,
     /// The groups that exist only because their offsets are kept beyond their retention.
-    kept_groups: BTreeSet<GroupId>,
+    kept_groups: BTreeMap<GroupId, offsets::Kept>,
     /// The timer that fired in the last event. If the log rejects that event's records, the timer is set again.
     fired_timer: Option<(GroupId, Timer)>,
 }
@@ -119,7 +121,7 @@ impl Groups {
             history: Histories::new(Timestamp(0)),
             loaded_at: Timestamp(0),
             expiry_clock: ExpiryClock::default(),
-            kept_groups: BTreeSet::new(),
+            kept_groups: BTreeMap::new(),
             fired_timer: None,
         }
     }
@@ -256,6 +258,7 @@ impl Machine for Groups {
             | Request::ConsumerGroupDescribe(_)
             | Request::StreamsGroupDescribe(_)
             | Request::ObserveGroups(_)
+            | Request::ReportGroups(_)
             | Request::FindOwner(_)
             | Request::FindUsedTopics(_)
             | Request::OverduePartitions(_)
@@ -322,6 +325,7 @@ fn scope(event: &Event) -> Scope {
         | Request::StreamsGroupDescribe(_)
         | Request::CountGroups(_)
         | Request::ObserveGroups(_)
+        | Request::ReportGroups(_)
         | Request::FindOwner(_)
         | Request::FindUsedTopics(_)
         | Request::OverduePartitions(_)
@@ -399,6 +403,7 @@ impl Groups {
                 groups: state.groups.size().saturating_sub(self.kept_groups.len()),
             }),
             Request::ObserveGroups(request) => out.respond_with(to, request, |it, _| self.observe(state, it.0)),
+            Request::ReportGroups(request) => out.respond_with(to, request, |_, _| self.report(state)),
             Request::FindOwner(request) => out.respond_with(to, request, |it, _| self.find_owner(state, &it)),
             Request::FindUsedTopics(request) => out.respond_with(to, request, |_, _| self.used_topics(state)),
             Request::OverduePartitions(request) => out.respond_with(to, request, |_, _| self.overdue_partitions(state)),

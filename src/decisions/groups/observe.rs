@@ -4,6 +4,7 @@ use model::{PartitionIndex, Timestamp, TopicName, TopicPartition};
 
 use crate::history::Entry;
 use crate::modern::{GroupMember, Membership};
+use crate::offsets::ByTopic;
 use crate::protocol::ConsumerProtocolAssignment;
 use crate::streams::tasks::{Role, TaskId};
 use crate::{CommittedOffset, Group, GroupId, Groups, Map, State};
@@ -21,7 +22,32 @@ pub struct GroupCount {
     pub groups: usize,
 }
 
-/// Asks for all groups of a coordinator. The reply includes only the events after the given time.
+/// Asks for the committed offsets of a coordinator's groups.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ReportGroups;
+
+/// The reply to [`ReportGroups`]. It does not cover share groups, which have no committed offsets.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct GroupsReport {
+    /// The groups, except for the leftovers.
+    pub groups: Vec<ReportedGroup>,
+    /// The number of groups that ran only once, and have been idle for longer than Kafka's retention.
+    pub leftovers: usize,
+}
+
+/// A group as the metrics need it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ReportedGroup {
+    /// The group id.
+    pub id: GroupId,
+    /// The number of members.
+    pub members: usize,
+    /// The committed offsets.
+    pub offsets: ByTopic<CommittedOffset>,
+}
+
+/// Asks for the groups of a coordinator, except for the [leftovers](GroupsReport::leftovers). The reply includes only
+/// the events after the given time.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ObserveGroups(pub Timestamp);
 
@@ -104,7 +130,27 @@ impl ObservedGroup {
 
 impl Groups {
     pub(crate) fn observe(&self, state: &State, events_after: Timestamp) -> Vec<ObservedGroup> {
-        state.groups.iter().map(|(id, group)| self.observe_group(state, id, group, events_after)).collect()
+        let watched = state.groups.iter().filter(|(id, _)| !self.is_leftover(id));
+        watched.map(|(id, group)| self.observe_group(state, id, group, events_after)).collect()
+    }
+
+    pub(crate) fn report(&self, state: &State) -> GroupsReport {
+        let mut report = GroupsReport::default();
+        for (id, group) in &state.groups {
+            if self.is_leftover(id) {
+                report.leftovers += 1;
+                continue;
+            }
+            let members = match group {
+                Group::Share(_) => continue,
+                Group::Classic(_) => self.classic_group(id).map_or(0, |classic| classic.members.len()),
+                Group::Consumer(group) => group.len(),
+                Group::Streams(group) => group.len(),
+            };
+            let offsets = state.offsets.of_group(id).cloned().unwrap_or_default();
+            report.groups.push(ReportedGroup { id: id.clone(), members, offsets });
+        }
+        report
     }
 
     fn observe_group(&self, state: &State, id: &GroupId, group: &Group, events_after: Timestamp) -> ObservedGroup {

@@ -14,6 +14,7 @@ use crate::records::{OffsetCommitKey, OffsetCommitValue};
 use crate::{GroupId, Map};
 pub(crate) use commit::CommitValidator;
 pub(crate) use expire::{delete_orphaned_offsets, delete_topic_offsets};
+pub(crate) use keep::Kept;
 pub use keep::{LogStarts, OverduePartitions};
 
 /// The tag of the empty tagged field that marks an offset record as copied by a mirror. Apache Kafka ignores the field.

@@ -18,6 +18,8 @@ pub struct Settings {
     pub offsets_retention_ms: i64,
     /// True if offsets outlast that retention while their records exist, as they do unless it is set explicitly.
     pub keeps_overdue_offsets: bool,
+    /// The memory for those offsets in all partitions of the offsets topic together.
+    pub kept_offsets_bytes: usize,
     /// `max.message.bytes` of the offsets topic. Larger batches are rejected before they are written.
     pub max_batch_bytes: usize,
     /// The configuration of share groups.
@@ -75,6 +77,7 @@ impl Default for Settings {
             offset_metadata_max_bytes: 4_096,
             offsets_retention_ms: 7 * 24 * 60 * 60 * 1_000,
             keeps_overdue_offsets: false,
+            kept_offsets_bytes: usize::MAX,
             max_batch_bytes: 1_048_588,
             share: crate::share::ShareSettings::default(),
             consumer: ConsumerSettings::default(),

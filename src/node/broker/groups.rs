@@ -208,6 +208,7 @@ fn settings(config: &NodeConfig) -> Settings {
         offset_metadata_max_bytes: groups.offset_metadata_max_bytes,
         offsets_retention_ms: i64::from(groups.offsets_retention_minutes) * 60_000,
         keeps_overdue_offsets: !config.settings().contains_key("offsets.retention.minutes"),
+        kept_offsets_bytes: host::memory::Pool::KeptOffsets.bytes(),
         max_batch_bytes: usize::try_from(config.server.message_max_bytes).unwrap_or(usize::MAX),
         share: groups::share::ShareSettings {
             session_timeout_ms: config.share_groups.share_session_timeout_ms,

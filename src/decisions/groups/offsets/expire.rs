@@ -8,7 +8,7 @@ use sorting::Collect as _;
 
 use super::CommittedOffset;
 use super::delete::tombstone;
-use super::keep::{self, LogStarts};
+use super::keep::LogStarts;
 use crate::classic::GroupState;
 use crate::{ClusterView, Decision, Effect, Group, GroupId, Groups, State};
 
@@ -58,7 +58,7 @@ impl Groups {
                 kept.push(group);
             }
         }
-        let over_budget = keep::take_over_budget(&mut kept);
+        let over_budget = self.take_over_budget(&mut kept);
         for group in &over_budget {
             self.delete_overdue(group, out);
         }

@@ -9,12 +9,16 @@
 //!
 //! A restart or a move of the coordinator must not cost a group its place. So these rules use only what is stored in
 //! the offsets topic, and the budget belongs to a partition of that topic, not to the broker that happens to lead it.
+//!
+//! Most overdue offsets belong to *leftovers*: groups that ran only once, such as those with a random id. Nobody watches
+//! a leftover, and the memory limit shrinks only the room for leftovers. Any other group may fill [`MAX_BUDGET_BYTES`]
+//! on every broker, so it loses nothing if its coordinator moves to a broker with less memory.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{Offset, Timestamp, TopicPartition};
+use model::{InternalTopic, Offset, Timestamp, TopicPartition};
 use sorting::Order as _;
 
 use super::LASTING_USE_MS;
@@ -23,9 +27,13 @@ use crate::{Group, Groups, Record, State};
 
 const YEAR_MS: i64 = 365 * 24 * 60 * 60 * 1_000;
 
-/// The memory for overdue offsets in one partition of the offsets topic. It suffices for about 1,800 small groups, or
-/// 20,000 offsets.
-const BUDGET_BYTES: usize = 4 << 20;
+/// The most memory for overdue offsets in one partition of the offsets topic. It suffices for about 1,800 small groups,
+/// or 20,000 offsets.
+const MAX_BUDGET_BYTES: usize = 4 << 20;
+/// A partition that holds far more than its share of the memory shrinks by this many shares in each check. Until their
+/// tombstones are committed, deleted offsets take more than twice their memory. So a broker whose limit has just been
+/// lowered would run out of memory if it deleted them all at once.
+const SHARES_PER_CHECK: usize = 8;
 /// What a group and an offset are estimated to take, besides their strings.
 const GROUP_BYTES: usize = 2_048;
 const OFFSET_BYTES: usize = 200;
@@ -39,6 +47,15 @@ pub type LogStarts = Arc<BTreeMap<TopicPartition, Offset>>;
 /// Asks for the partitions whose log start offsets the next [`crate::Event::Expire`] needs.
 #[derive(Clone, Debug, PartialEq)]
 pub struct OverduePartitions;
+
+/// A group that exists only because its overdue offsets are kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kept {
+    /// The group ran only once.
+    Leftover,
+    /// The group was used for longer, and is likely to return.
+    Resting,
+}
 
 impl Groups {
     /// Returns true if an overdue offset stays, provided that the budget has room for it.
@@ -75,9 +92,16 @@ impl Groups {
         self.kept_groups.clear();
         for group in overdue {
             if group.has_nothing_else && !group.offsets.is_empty() {
-                self.kept_groups.insert(group.id.clone());
+                let kept = if group.is_leftover() { Kept::Leftover } else { Kept::Resting };
+                self.kept_groups.insert(group.id.clone(), kept);
             }
         }
+    }
+
+    /// Returns true if a group ran only once, and has been idle for longer than Kafka's retention.
+    pub(crate) fn is_leftover(&self, id: &str) -> bool {
+        // A classic group writes no record until the first rebalance of its new members has ended.
+        self.kept_groups.get(id) == Some(&Kept::Leftover) && self.classic_group(id).is_none()
     }
 
     /// Takes a group out of the kept groups if these records show that it is in use again, or delete it.
@@ -96,29 +120,43 @@ impl Groups {
             self.kept_groups.remove(group.as_str());
         }
     }
-}
 
-/// Removes the groups for which the budget has no room from `groups`, and returns them.
-pub(super) fn take_over_budget<'a>(groups: &mut Vec<OverdueGroup<'a>>) -> Vec<OverdueGroup<'a>> {
-    let mut ranked = Vec::from_iter(groups.drain(..).map(|group| (Reverse(group.rank()), group)));
-    ranked.order_by(|a, b| a.0.cmp(&b.0));
-    let mut over_budget = Vec::new();
-    let mut wanted_bytes = 0;
-    for (_, group) in ranked {
-        let bytes = group.bytes();
-        // A group that could never fit must not push out the others.
-        if bytes > BUDGET_BYTES {
-            over_budget.push(group);
-            continue;
+    /// Removes the groups for which the budget has no room from `groups`, and returns them.
+    pub(super) fn take_over_budget<'a>(&self, groups: &mut Vec<OverdueGroup<'a>>) -> Vec<OverdueGroup<'a>> {
+        let leftover_budget_bytes = self.budget_for_leftovers(groups.iter().map(OverdueGroup::bytes).sum());
+        let mut ranked = Vec::from_iter(groups.drain(..).map(|group| (Reverse(group.rank()), group)));
+        ranked.order_by(|a, b| a.0.cmp(&b.0));
+        let mut over_budget = Vec::new();
+        let mut wanted_bytes = 0;
+        for (_, group) in ranked {
+            let budget_bytes = if group.is_leftover() { leftover_budget_bytes } else { MAX_BUDGET_BYTES };
+            let bytes = group.bytes();
+            // A group that could never fit must not push out the others.
+            if bytes > budget_bytes {
+                over_budget.push(group);
+                continue;
+            }
+            wanted_bytes += bytes;
+            if wanted_bytes <= budget_bytes {
+                groups.push(group);
+            } else {
+                over_budget.push(group);
+            }
         }
-        wanted_bytes += bytes;
-        if wanted_bytes <= BUDGET_BYTES {
-            groups.push(group);
-        } else {
-            over_budget.push(group);
-        }
+        over_budget
     }
-    over_budget
+
+    /// Returns the bytes up to which leftovers may fill this partition, whose overdue offsets take `used_bytes`.
+    fn budget_for_leftovers(&self, used_bytes: usize) -> usize {
+        // Divide by all partitions of the offsets topic, because this broker may have to lead them all after a failover.
+        let topic = self.cluster.topic(InternalTopic::Offsets.name());
+        let partitions = topic.map_or(0, |topic| topic.racks.len());
+        let Some(share_bytes) = self.settings.kept_offsets_bytes.checked_div(partitions) else {
+            return MAX_BUDGET_BYTES;
+        };
+        let after_one_step = used_bytes.saturating_sub(share_bytes.saturating_mul(SHARES_PER_CHECK));
+        share_bytes.max(after_one_step).min(MAX_BUDGET_BYTES)
+    }
 }
 
 /// What the stored records tell about the use of a group. A later variant is more likely to return.
@@ -133,6 +171,11 @@ enum Use {
 }
 
 impl OverdueGroup<'_> {
+    /// A group with members or with newer offsets is no leftover, even if it has committed these offsets only once.
+    fn is_leftover(&self) -> bool {
+        self.has_nothing_else && self.rank().0 == Use::Once
+    }
+
     /// Returns the group's claim to the budget. The group with the lowest rank loses its offsets first.
     fn rank(&self) -> (Use, Timestamp) {
         let mut first_used = Timestamp(i64::MAX);

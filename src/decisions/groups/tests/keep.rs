@@ -2,7 +2,7 @@
 
 use bytes::BytesMut;
 use machine::Shard;
-use model::{Offset, PartitionIndex, Timestamp, TopicPartition};
+use model::{InternalTopic, Offset, PartitionIndex, Timestamp, TopicPartition};
 
 use super::kit::*;
 use crate::*;
@@ -150,4 +150,86 @@ fn a_group_that_is_too_large_for_the_budget_does_not_push_out_the_others() {
     }
     expire(&mut script, 9, &[]);
     assert_eq!(["small", "huge"].map(|group| has_offset(&script, group, "t")), [true, false]);
+}
+
+/// Returns the groups in the metrics, which must also be those that are watched.
+fn reported(script: &Script) -> Vec<String> {
+    let (groups, state) = (script.shard.machine(), script.shard.latest());
+    let report = groups.report(state);
+    assert_eq!(report.groups.len() + report.leftovers, state.groups.size());
+    let reported = Vec::from_iter(report.groups.iter().map(|group| group.id.to_string()));
+    let watched = Vec::from_iter(groups.observe(state, Timestamp(0)).iter().map(|group| group.id.to_string()));
+    assert_eq!(reported, watched);
+    reported
+}
+
+#[test]
+fn a_group_that_ran_once_is_neither_reported_nor_watched_after_seven_days_until_it_returns() {
+    let mut script = with(keeping());
+    for group in ["daily", "g", "once"] {
+        commit_for(&mut script, group);
+    }
+    script.now = Timestamp(DAY);
+    commit_for(&mut script, "daily");
+    expire(&mut script, 6, &[]);
+    assert_eq!(reported(&script), ["daily", "g", "once"]);
+    expire(&mut script, 9, &[]);
+    assert_eq!(reported(&script), ["daily"]);
+
+    let mut script = take_over(&script, keeping());
+    script.event("loaded", Event::Loaded);
+    assert_eq!(reported(&script), ["daily"]);
+    commit_for(&mut script, "once");
+    join(&mut script, 1, joining("a"));
+    assert_eq!(reported(&script), ["daily", "g", "once"]);
+    assert!(has_offset(&script, "g", "t"));
+}
+
+/// Lets a broker take over that has `bytes` for kept offsets. The offsets topic has 50 partitions.
+fn move_to_broker_with(script: &Script, bytes: usize) -> Script {
+    let mut cluster = ClusterView::new(1);
+    cluster.insert(InternalTopic::Offsets.name().into(), Topic { id: uuid(1), racks: vec![Vec::new(); 50].into() });
+    let mut script = take_over(script, Settings { kept_offsets_bytes: bytes, ..keeping() });
+    script.event("cluster", Event::ClusterView(cluster.into()));
+    script.event("loaded", Event::Loaded);
+    script
+}
+
+#[test]
+fn a_memory_limit_takes_only_the_offsets_of_groups_that_ran_once() {
+    let mut script = with(keeping());
+    for group in ["daily", "live"] {
+        commit_for(&mut script, group);
+    }
+    for (day, group) in [(1, "daily"), (2, "older"), (3, "newer")] {
+        script.now = Timestamp(day * DAY);
+        commit_for(&mut script, group);
+    }
+    // This group is in use, although it has committed only once for the topic t.
+    script.now = Timestamp(19 * DAY);
+    commit(&mut script, OffsetCommit { group: "live".into(), ..committing("u", 5) });
+    let kept_with = |bytes_per_partition: usize| {
+        let mut script = move_to_broker_with(&script, 50 * bytes_per_partition);
+        expire(&mut script, 20, &[]);
+        ["daily", "live", "newer", "older"].map(|group| has_offset(&script, group, "t"))
+    };
+    // Each of the groups takes a little over 2,200 bytes.
+    assert_eq!(kept_with(10_000), [true, true, true, true]);
+    assert_eq!(kept_with(5_000), [true, true, true, false]);
+    assert_eq!(kept_with(1_000), [true, true, false, false]);
+}
+
+#[test]
+fn a_partition_that_is_far_above_its_share_shrinks_in_steps() {
+    let mut script = with(keeping());
+    for number in 10..30 {
+        commit_for(&mut script, &number.to_string());
+    }
+    // The share holds one of these groups.
+    let mut script = move_to_broker_with(&script, 50 * 2_250);
+    let sizes = [8, 9, 10, 11].map(|day| {
+        expire(&mut script, day, &[]);
+        script.shard.latest().groups.size()
+    });
+    assert_eq!(sizes, [12, 4, 1, 1]);
 }

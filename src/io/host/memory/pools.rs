@@ -66,6 +66,9 @@ pools! {
     ProducerIds 6, Some(256_000_000), Some("ottla.producer.ids.budget"),
         "Producer ids, at 256 bytes each",
         "Idle ids [expire early](limits.md#producer-ids)";
+    KeptOffsets 1, None, None,
+        "The offsets that are kept for groups that have been idle for over seven days",
+        "Groups that ran only once [lose their offsets](limits.md#offsets-of-idle-groups). Other groups may exceed the pool";
     TierCache 4, Some(128 * MIB), Some("ottla.remote.storage.cache.bytes"),
         "The cache of remote segments",
         "The least recently used content is dropped";
@@ -92,12 +95,12 @@ pools! {
     RegistryTransfers 1, Some(120 * MIB), None,
         "The bodies of requests to the registry, and its unread answers",
         "A request gets the retriable error 50002";
-    Searches 2, Some(128 * MIB), None,
+    Searches 1, Some(128 * MIB), None,
         "The console's searches for records, at 32 MiB each",
         "Searches wait for each other";
     Metrics 2, Some(64 * MIB), None,
         "Unsent pages of metrics",
-        "Scrapes wait. If the lag metrics alone would exceed the pool, the largest groups are omitted";
+        "Scrapes wait. If the lag metrics alone would exceed the pool, groups are omitted, first those without members";
 }
 
 impl Pool {

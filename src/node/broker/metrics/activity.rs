@@ -123,7 +123,8 @@ impl BrokerReport {
 
 async fn group_reports(metadata: &MetadataCache, coordinators: &GroupCoordinators) -> Vec<GroupReport> {
     let (mut reports, mut room) = (Vec::new(), MAX_OFFSETS);
-    for group in groups::groups(metadata, coordinators).await {
+    let (groups, _) = groups::groups(metadata, coordinators).await;
+    for group in groups {
         let count: usize = group.topics.iter().map(|topic| topic.committed.len()).sum();
         if count == 0 || count > room || group.name.len() > MAX_NAME_BYTES {
             continue;

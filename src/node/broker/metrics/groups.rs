@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use client::{Address, Pool};
 use coordinator_runtime::coordinator_result;
-use groups::streams::StreamsGroupDescribe;
-use groups::{ConsumerGroupDescribe, DescribeGroup, ListGroups, ListedGroup, OffsetFetch};
+use groups::{ListGroups, ListedGroup, ReportGroups, ReportedGroup};
 use host::task::{JoinSet, TimeSlice};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest};
-use model::{ErrorCode, NodeId, Offset, PartitionIndex, TopicName};
+use metadata::Image;
+use model::{ErrorCode, NodeId, Offset, PartitionIndex, Timestamp, TopicName};
 use replicas::{MetadataCache, ReplicaManager};
 use requests::text::topic_name;
 use sorting::{Collect as _, Order as _};
@@ -27,6 +27,7 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(1);
 const LATEST: i64 = -1;
 /// Maximum length of a metrics line in bytes, excluding the group and topic names.
 const LINE_BYTES: usize = 110;
+const HOUR_MS: i64 = 60 * 60 * 1_000;
 
 /// A snapshot of the groups that this broker coordinates.
 pub struct Groups {
@@ -34,6 +35,8 @@ pub struct Groups {
     reported: Vec<Group>,
     /// The number of groups omitted to stay within the memory for metrics.
     omitted: usize,
+    /// The number of groups that are not reported because they ran only once, long ago.
+    leftovers: usize,
     end_offsets: BTreeMap<(TopicName, PartitionIndex), Offset>,
 }
 
@@ -41,6 +44,8 @@ pub struct Groups {
 pub(super) struct Group {
     pub name: String,
     members: usize,
+    /// The whole hours since the last commit; 0 if the group has members.
+    idle_hours: i64,
     pub topics: Vec<TopicOffsets>,
 }
 
@@ -54,28 +59,22 @@ pub(super) struct TopicOffsets {
 
 impl Groups {
     /// Requests the committed offsets from the coordinators, and the end offsets from the leaders. If the metrics could
-    /// exceed their memory pool, the groups with the most output are omitted. Otherwise clients could make a scrape
-    /// arbitrarily large: they can create many groups with long names, and one committed offset adds lines for every
-    /// partition of its topic.
+    /// exceed their memory pool, groups are omitted. Otherwise clients could make a scrape arbitrarily large: they can
+    /// create many groups with long names, and one committed offset adds lines for every partition of its topic.
     pub async fn collect(replicas: &ReplicaManager, coordinators: &GroupCoordinators, pool: &Arc<Pool>) -> Self {
-        let mut reported = groups(&replicas.metadata, coordinators).await;
-        let (all, mut bytes) = (reported.len(), 0);
-        let max_bytes = host::memory::Pool::Metrics.bytes();
-        reported.order_by_cached_key(Group::max_bytes);
-        reported.retain(|group| {
-            bytes += group.max_bytes();
-            bytes <= max_bytes
-        });
+        let (mut reported, leftovers) = groups(&replicas.metadata, coordinators).await;
+        let all = reported.len();
+        keep_within(&mut reported, host::memory::Pool::Metrics.bytes());
         reported.order_by(|a, b| a.name.cmp(&b.name));
         let topics = reported.iter().flat_map(|group| &group.topics);
         let partitions = topics.flat_map(|topic| topic.committed.keys().map(|index| (topic.name.clone(), *index)));
         let end_offsets = end_offsets(replicas, pool, partitions.collect_set(), TIMEOUT).await;
-        Self { omitted: all - reported.len(), reported, end_offsets }
+        Self { omitted: all - reported.len(), leftovers, reported, end_offsets }
     }
 
     /// Writes the metrics. If a partition has no committed offset, its offset and lag are reported as -1.
     pub fn write(&self, page: &mut Page) {
-        page.value(&metrics::GROUPS, (self.reported.len() + self.omitted) as f64);
+        page.value(&metrics::GROUPS, (self.reported.len() + self.omitted + self.leftovers) as f64);
         page.value(&metrics::GROUPS_OMITTED, self.omitted as f64);
         let mut family = page.family(&metrics::GROUP_MEMBERS);
         self.reported.iter().for_each(|group| family.add(&[("consumergroup", &group.name)], group.members as f64));
@@ -126,6 +125,27 @@ impl Groups {
 }
 
 impl Group {
+    fn new(group: &ReportedGroup, image: &Image, now: Timestamp) -> Self {
+        let mut topics = Vec::new();
+        let mut last_commit = Timestamp(0);
+        for (name, offsets) in &group.offsets {
+            let Some(topic) = image.topic(name) else { continue };
+            for offset in offsets.values() {
+                last_commit = last_commit.max(offset.committed_at);
+            }
+            let committed = offsets.iter().map(|(index, it)| (*index, it.offset)).collect_map();
+            topics.push(TopicOffsets { name: name.clone(), partitions: topic.partitions.size(), committed });
+        }
+        let idle_hours = if group.members > 0 { 0 } else { now.ms_since(last_commit).max(0) / HOUR_MS };
+        Self { name: group.id.to_string(), members: group.members, idle_hours, topics }
+    }
+
+    /// Returns the group's place in the line for limited room. Groups with members come first. The others follow by
+    /// their last commit, because an application that assigns its own partitions, as Flink does, never has members.
+    fn place(&self) -> (bool, i64, usize) {
+        (self.members == 0, self.idle_hours, self.max_bytes())
+    }
+
     /// Returns an upper bound for the size of the group's metrics: one line for the member count, two per partition,
     /// and three per topic.
     fn max_bytes(&self) -> usize {
@@ -135,40 +155,33 @@ impl Group {
     }
 }
 
-/// Returns the groups, with their committed offsets in existing topics.
-pub(super) async fn groups(metadata: &MetadataCache, coordinators: &GroupCoordinators) -> Vec<Group> {
-    let mut found = Vec::new();
-    for pending in coordinators.send_to_all(&ListGroups::default()) {
-        // Skip coordinators that are still loading or have moved to another broker.
-        let Ok(groups) = coordinator_result(pending).await else { continue };
-        found.extend(groups);
-    }
+/// Returns the groups with their committed offsets in existing topics, in the order of their [places](Group::place).
+/// Also returns the number of leftovers, which are not among them.
+pub(super) async fn groups(metadata: &MetadataCache, coordinators: &GroupCoordinators) -> (Vec<Group>, usize) {
+    let now = host::clock::now();
     let mut groups = Vec::new();
+    let mut leftovers = 0;
     let mut slice = TimeSlice::default();
-    // A share group has no committed offsets.
-    for listed in found.into_iter().filter(|listed| listed.group_type != "share") {
-        slice.yield_if_over().await;
-        let Some(members) = member_count(coordinators, &listed).await else { continue };
-        let fetch = OffsetFetch {
-            group: listed.group.clone(),
-            member: None,
-            member_epoch: -1,
-            topics: None,
-            require_stable: false,
-        };
-        let Ok(Ok(topics)) = coordinator_result(coordinators.send(&listed.group, fetch)).await else {
-            continue;
-        };
-        let published = metadata.published();
-        let topics = topics.into_iter().filter_map(|fetched| {
-            let partitions = published.image.topic(&fetched.name)?.partitions.size();
-            let committed =
-                fetched.partitions.iter().map(|partition| (partition.index, partition.offset)).collect_map();
-            Some(TopicOffsets { name: fetched.name, partitions, committed })
-        });
-        groups.push(Group { name: listed.group, members, topics: topics.collect() });
+    for pending in coordinators.send_to_all(&ReportGroups) {
+        // Skip coordinators that are still loading or have moved to another broker.
+        let Ok(report) = coordinator_result(pending).await else { continue };
+        leftovers += report.leftovers;
+        for group in &report.groups {
+            slice.yield_if_over().await;
+            groups.push(Group::new(group, &metadata.published().image, now));
+        }
     }
-    groups
+    groups.order_by_cached_key(Group::place);
+    (groups, leftovers)
+}
+
+/// Keeps each group whose metrics fit into what the earlier groups have left of `room` bytes.
+fn keep_within(groups: &mut Vec<Group>, mut room: usize) {
+    groups.retain(|group| {
+        let Some(left) = room.checked_sub(group.max_bytes()) else { return false };
+        room = left;
+        true
+    });
 }
 
 /// Writes the number of groups of type `kind` in each of `states`, without those whose coordinator is still loading.
@@ -207,21 +220,6 @@ async fn list(coordinators: &GroupCoordinators, kind: &str) -> Vec<ListedGroup> 
         listed.extend(coordinator_result(pending).await.unwrap_or_default());
     }
     listed
-}
-
-/// Returns the number of members of a group; `None` if its coordinator cannot describe it.
-async fn member_count(coordinators: &GroupCoordinators, listed: &ListedGroup) -> Option<usize> {
-    let group = listed.group.clone();
-    if listed.group_type == "consumer" {
-        let described = coordinator_result(coordinators.send(&listed.group, ConsumerGroupDescribe(group))).await;
-        return Some(described.ok()?.ok()?.members.len());
-    }
-    if listed.group_type == "streams" {
-        let described = coordinator_result(coordinators.send(&listed.group, StreamsGroupDescribe(group))).await;
-        return Some(described.ok()?.ok()?.members.len());
-    }
-    let describe = DescribeGroup { group, knows_missing_groups: false };
-    Some(coordinator_result(coordinators.send(&listed.group, describe)).await.ok()?.members.len())
 }
 
 /// Returns the high watermarks of partitions, including those led by other brokers. Omits partitions whose leader does
@@ -273,4 +271,34 @@ pub async fn end_offsets(
         }
     }
     ends
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_page_drops_the_groups_without_members_first_and_among_them_the_longest_idle() {
+        let group = |name: &str, members, idle_hours, partitions| {
+            let topic = TopicOffsets { name: "t".into(), partitions, committed: BTreeMap::new() };
+            Group { name: name.to_owned(), members, idle_hours, topics: vec![topic] }
+        };
+        let reported = |room| {
+            let mut groups = vec![
+                group("old", 0, 900, 1),
+                group("crashed", 0, 2, 100),
+                group("flink", 0, 0, 200),
+                group("billing", 3, 0, 300),
+                group("huge", 1, 0, 100_000),
+            ];
+            groups.order_by_cached_key(Group::place);
+            let room = groups.iter().filter(|it| it.name != "huge").take(room).map(Group::max_bytes).sum();
+            keep_within(&mut groups, room);
+            Vec::from_iter(groups.into_iter().map(|group| group.name))
+        };
+        assert_eq!(reported(1), ["billing"]);
+        assert_eq!(reported(2), ["billing", "flink"]);
+        assert_eq!(reported(3), ["billing", "flink", "crashed"]);
+        assert_eq!(reported(4), ["billing", "flink", "crashed", "old"]);
+    }
 }
