@@ -21,6 +21,8 @@ use crate::kit::{jars, paths};
 const OPERATOR_PAGES: [&str; 6] = ["production", "operations", "disks", "everyday-tasks", "recovery", "controllers"];
 /// Makes the failures that those pages are about, and runs their blocks by name.
 const SCENARIO: &str = include_str!("manual.sh");
+/// Runs the blocks of `one-to-three.md` on three stand-ins for machines.
+const GROWTH: &str = include_str!("one_to_three.sh");
 /// The pages use fixed ports, so they get a network of their own. Their processes end with the script.
 const UNSHARE: [&str; 6] = ["--map-root-user", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"];
 const LIMIT_SECONDS: &str = "900";
@@ -38,6 +40,8 @@ const SECURED: &str = "--tls --user alice:secret --topic";
 pub fn entries() -> Vec<Entry> {
     let mut entries = vec![
         Entry::isolated("commands of the manual", operations).needs(&[Need::Java, Need::Manual]),
+        Entry::isolated_with("recipe of the manual one to three, from one node", 1, growth).needs(&[Need::Manual]),
+        Entry::isolated_with("recipe of the manual one to three, from three brokers", 3, growth).needs(&[Need::Manual]),
         Entry::isolated("recipe of the manual secure cluster", |harness, name| {
             run_page(&harness.folder(name)?, "docs/security.md")
         })
@@ -82,21 +86,42 @@ fn run_page(folder: &Path, page: &str) -> Result<String> {
     Ok(format!("{} blocks", blocks.len()))
 }
 
-/// Runs `cluster.md`, and then the scenario on its nodes. Each block of the operator's pages becomes a function
-/// `PAGE.HEADING.NUMBER`, in which the package's paths are those of the node `$node`.
+/// Turns each block of a page into a function `PAGE.HEADING.NUMBER`, in which the package's paths are those of the node
+/// `$node`. Fails unless `scenario` calls them all.
+fn functions(page: &str, scenario: &str) -> Result<Vec<String>> {
+    let mut functions = Vec::new();
+    for section in read(&format!("docs/{page}.md"))?.split("\n##") {
+        let heading = section.lines().next().unwrap_or_default().trim_start_matches(['#', ' ']);
+        let heading = heading.to_lowercase().replace(' ', "-").replace(['.', '\''], "");
+        for (number, block) in (1..).zip(blocks(section)?) {
+            let function = format!("{page}.{heading}.{number}");
+            ensure!(scenario.contains(&function), "the scenario does not run {function}");
+            let block = block.replace("/etc/ottla/server.properties", "node-$node.properties");
+            let block = block.replace("/var/lib/ottla", "data/$node");
+            functions.push(format!("{function}() {{\n{block}}}\n"));
+        }
+    }
+    Ok(functions)
+}
+
+/// Runs `one-to-three.md` on a cluster with one controller and this many brokers.
+fn growth(harness: &Harness, name: &str, brokers: u8) -> Result<String> {
+    let functions = functions("one-to-three", GROWTH)?;
+    // The machine of node N has the address 127.0.0.1N.
+    let script = functions.concat().replace("id=1\n", "id=$node\n").replace("://:", "://127.0.0.1$node:");
+    let script = script.replace("node$id.example.com", "127.0.0.1$id");
+    let script = (1..=3).fold(script, |it, id| it.replace(&format!("node{id}.example.com"), &format!("127.0.0.1{id}")));
+    let packaged = paths::checkout()?.join("scripts/dist/debian/etc/ottla/server.properties");
+    let variables = format!("brokers={brokers}\npackaged='{}'\n", packaged.display());
+    run_isolated(&harness.folder(name)?, &format!("{variables}{script}{GROWTH}"))?;
+    Ok(format!("{} blocks", functions.len()))
+}
+
+/// Runs `cluster.md`, and then the scenario on its nodes.
 fn operations(harness: &Harness, name: &str) -> Result<String> {
     let mut script = blocks(&read("docs/cluster.md")?)?;
     for page in OPERATOR_PAGES {
-        for section in read(&format!("docs/{page}.md"))?.split("\n##") {
-            let heading = section.lines().next().unwrap_or_default().trim_start_matches(['#', ' ']);
-            for (number, block) in (1..).zip(blocks(section)?) {
-                let function = format!("{page}.{}.{number}", heading.to_lowercase().replace(' ', "-"));
-                ensure!(SCENARIO.contains(&function), "manual.sh does not run {function}");
-                let block = block.replace("/etc/ottla/server.properties", "node-$node.properties");
-                let block = block.replace("/var/lib/ottla", "data/$node");
-                script.push(format!("{function}() {{\n{block}}}\n"));
-            }
-        }
+        script.extend(functions(page, SCENARIO)?);
     }
     let classpath = jars::ensure()?.classpath();
     run_isolated(&harness.folder(name)?, &format!("classpath='{classpath}'\n{}{SCENARIO}", script.concat()))?;

@@ -11,9 +11,11 @@ use crate::visit::Visit;
 
 pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     visit.check_describe()?;
+    // The page must also work while the brokers are unknown. It then lacks only the warning that depends on them.
+    let brokers = visit.cluster.broker_ids().await.map_or(0, |ids| ids.len());
     let content = match queries::quorum(&mut visit.cluster).await {
         Err(error) if error.is_transient() => without_controller(&visit.console.controllers),
-        quorum => or_missing(quorum, |quorum| content(&quorum)),
+        quorum => or_missing(quorum, |quorum| content(&quorum, brokers)),
     };
     Ok(View { refresh: charts::REFRESH, ..View::new("Controllers", "Controllers", content) })
 }
@@ -34,9 +36,10 @@ fn without_controller(configured: &[String]) -> Html {
     }
 }
 
-fn content(quorum: &Quorum) -> Html {
+fn content(quorum: &Quorum, brokers: usize) -> Html {
     let (observers, voters): (Vec<_>, Vec<_>) = quorum.nodes.iter().partition(|node| node.role == Role::Observer);
-    let problems = queries::quorum_problems(quorum, &str::to_owned);
+    let mut problems = queries::quorum_problems(quorum);
+    problems.extend(queries::too_few_voters(quorum, brokers, &str::to_owned));
     html! {
         @if quorum.leader < 0 {
             (layout::notice(Tone::Bad, html! { h2 { "No controller is active" } }))
@@ -99,7 +102,7 @@ mod tests {
                 controllers: Default::default(),
                 troubles: None,
             };
-            assert!(content(&quorum).into_string().contains(tone));
+            assert!(content(&quorum, 1).into_string().contains(tone));
         }
     }
 }

@@ -6,7 +6,7 @@ pub use crate::acl::{ListedAcl, acls};
 pub use crate::audit::{Audit, AuditedChange, parse_past_time, read as audit};
 pub use crate::broker::{ListedBroker, brokers};
 pub use crate::clients::{ClientIdentity, ClientList, ConnectedClient, PrincipalTraffic, read as clients};
-pub use crate::cluster::health::controllers::problems as quorum_problems;
+pub use crate::cluster::health::controllers::{problems as quorum_problems, too_few_voters};
 pub use crate::cluster::health::{BusyClient, GroupWarning, busiest_clients, group_warnings, refusals};
 pub use crate::cluster::health::{Health, Problem, Severity, check as health};
 pub use crate::cluster::quorum::{Quorum, QuorumNode, Role, read as quorum};

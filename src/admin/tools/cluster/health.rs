@@ -115,12 +115,13 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
     let mut quorum = quorum::read(cluster).await;
     let active = quorum.as_mut().ok().map(|quorum| (quorum.leader, quorum.troubles.take()));
     let is_quorum_down = quorum.as_ref().is_err_and(|error| error.is_transient());
-    let mut problems = match quorum {
-        Ok(quorum) => controllers::problems(&quorum, &|arguments| command_line(cluster, arguments)),
+    let (mut problems, quorum) = match quorum {
+        Ok(quorum) => (controllers::problems(&quorum), Some(quorum)),
         // A cluster with ZooKeeper has no quorum to describe.
-        Err(error) if error.is(ErrorCode::UnsupportedVersion) => Vec::new(),
+        Err(error) if error.is(ErrorCode::UnsupportedVersion) => (Vec::new(), None),
         Err(error) if is_quorum_down => {
-            vec![problem(Severity::Outage, "quorum", format!("no active controller responds: {error}"), START_VOTERS)]
+            let message = format!("no active controller responds: {error}");
+            (vec![problem(Severity::Outage, "quorum", message, START_VOTERS)], None)
         }
         Err(error) => return Err(error),
     };
@@ -173,6 +174,10 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
     }
     if let Some((id, reported)) = active.filter(|(id, _)| !reachable.contains(id)) {
         troubles::add(&format!("controller {id}"), reported, &mut problems, &mut warnings);
+    }
+    if let Some(quorum) = &quorum {
+        let command = |arguments: &str| command_line(cluster, arguments);
+        warnings.extend(controllers::too_few_voters(quorum, registered.len(), &command));
     }
     if let Some(low) = low_throttle(cluster, &partitions).await {
         warnings.push(problem(Severity::Risk, "reassignments", low.message, low.advice));

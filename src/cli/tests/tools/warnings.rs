@@ -1,8 +1,10 @@
-//! The warnings of `ottla cluster health` about groups.
+//! The warnings of `ottla cluster health` about groups and voters.
 
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 use std::time::Duration;
+
+use super::shell::Shell;
 
 /// Runs a command, and returns its exit code and output.
 fn ottla(address: &str, arguments: &str, input: &str) -> (Option<i32>, String) {
@@ -37,4 +39,18 @@ async fn lost_records_are_a_warning_that_fails_only_on_request() {
     assert_eq!((&json["groups"][0]["kind"], &json["groups"][0]["offset"]), (&"lost".into(), &1.into()));
     assert_eq!(run(&format!("{health} --fail-on-warnings")).0, Some(1));
     running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_single_controller_is_a_warning_once_there_are_two_brokers() {
+    let controller = &format!("127.0.0.1:{}", super::test_port::free_port());
+    let listeners = format!("PLAINTEXT://127.0.0.1:0,CONTROLLER://{controller}");
+    let shell = Shell::start(&[("listeners", &listeners), ("controller.quorum.bootstrap.servers", controller)]).await;
+    let health = "ottla cluster health --max-disk-usage 100";
+    assert!(!shell.ok(health).contains("quorum"));
+    let dir = tempfile::tempdir().unwrap();
+    let second = super::moves::add_broker(&shell, controller, dir.path(), 2).await;
+    shell.until(health, |shown| shown.contains("\nwarning: quorum: controller 1 is the only voter"));
+    second.stop().await.unwrap();
+    shell.running.stop().await.unwrap();
 }
