@@ -54,6 +54,7 @@ pub mod watch;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use machine::own_logs::{NoLogs, OwnLogs};
 use machine::{Call, EventContext, ExpiryClock, Machine, Outcome, Scope};
 use model::Timestamp;
 
@@ -65,7 +66,7 @@ use history::{Histories, NOT_REJOINED, NOT_SYNCED, SESSION_EXPIRED};
 pub use observe::{
     Client, CountGroups, FindOwner, GroupCount, GroupsReport, ObserveGroups, ObservedGroup, ReportGroups, ReportedGroup,
 };
-pub use offsets::{CommittedOffset, LogStarts, Offsets, OverduePartitions};
+pub use offsets::{CommittedOffset, LogStarts, LoweredOffset, Offsets, OverduePartitions};
 pub use record::{BatchKind, Record, RecordError};
 pub use request::*;
 pub use response::*;
@@ -89,6 +90,7 @@ pub type MemberId = Arc<str>;
 pub struct Groups {
     settings: Settings,
     cluster: Arc<ClusterView>,
+    logs: Arc<dyn OwnLogs>,
     timers: Timers,
     /// Classic groups with members or pending members. Any other classic group exists only as its record in [`State`].
     classic_groups: BTreeMap<GroupId, Box<classic::ClassicGroup>>,
@@ -112,6 +114,7 @@ impl Groups {
         Self {
             settings,
             cluster: Arc::default(),
+            logs: Arc::new(NoLogs),
             timers: Timers::default(),
             classic_groups: BTreeMap::new(),
             consumer: consumer::SoftState::default(),
@@ -124,6 +127,12 @@ impl Groups {
             kept_groups: BTreeMap::new(),
             fired_timer: None,
         }
+    }
+
+    /// Lets the coordinator compare committed offsets with the logs of its node.
+    #[must_use]
+    pub fn with_logs(self, logs: Arc<dyn OwnLogs>) -> Self {
+        Self { logs, ..self }
     }
 
     /// Applies the current `max.message.bytes` of the offsets topic.
@@ -156,6 +165,8 @@ pub enum Effect {
     ReportOverBudget(Vec<GroupId>),
     /// Log that a commit of this group was refused, because its records do not fit in one batch.
     ReportLargeCommit(GroupId),
+    /// Log that these offsets of a group were lowered, because their records were lost.
+    ReportLowered(GroupId, Vec<LoweredOffset>),
 }
 
 /// The records and effects of the event that is being handled.
@@ -210,7 +221,7 @@ impl Machine for Groups {
             Event::Loaded => self.on_loaded(state, at.now, &mut out),
             Event::Tick => {
                 if let Some((group, timer)) = self.timers.pop_due(at.now) {
-                    scope = scope_of(&group);
+                    scope = if timer == Timer::Lowering { scope_of_offsets(&group) } else { scope_of(&group) };
                     self.fired_timer = Some((group.clone(), timer.clone()));
                     self.on_timer(state, at.now, group, timer, &mut out);
                 }
@@ -229,6 +240,7 @@ impl Machine for Groups {
             Event::DeleteOrphanedOffsets => self.delete_orphans(state, &mut out),
             Event::Expire(log_starts) => {
                 self.delete_orphans(state, &mut out);
+                self.find_lost_offsets(state, at.now);
                 self.topic_checks.retain_modern_groups(state);
                 self.expire(state, &log_starts, &mut out);
             }
@@ -378,10 +390,13 @@ impl Groups {
                 out.respond_with(to, request, |it, out| self.txn_offset_commit(state, it, out))
             }
             Request::EndTransaction(request) => out.respond_with(to, request, |it, out| {
+                self.find_lost_offsets_of_transaction(state, now, it.producer.id);
                 out.records.push(Record::EndTransaction(it.producer, it.commit, it.coordinator_epoch));
                 model::ErrorCode::None
             }),
-            Request::OffsetFetch(request) => out.respond_with(to, request, |it, _| self.offset_fetch(state, &it)),
+            Request::OffsetFetch(request) => {
+                out.respond_with(to, request, |it, _| self.checked_offset_fetch(state, now, &it))
+            }
             Request::OffsetDelete(request) => {
                 out.respond_with(to, request, |it, out| self.offset_delete(state, it, out))
             }
@@ -419,6 +434,7 @@ impl Groups {
     /// Handles a timer that is due.
     fn on_timer(&mut self, state: &State, now: Timestamp, group: GroupId, timer: Timer, out: &mut Decision) {
         match (state.group(&group), timer) {
+            (_, Timer::Lowering) => self.lower_offsets(state, &group, out),
             (Some(Group::Streams(streams)), timer) => self.on_streams_timer(&group, streams, &timer, out),
             (_, Timer::Join) => self.on_join_deadline(now, &group, out),
             (_, Timer::Sync) => self.on_sync_deadline(now, &group, out),
@@ -454,5 +470,6 @@ impl Groups {
             }
         }
         self.find_kept_groups(state);
+        self.find_lost_offsets(state, now);
     }
 }

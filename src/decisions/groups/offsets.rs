@@ -5,9 +5,11 @@ mod delete;
 mod expire;
 mod fetch;
 mod keep;
+mod lower;
 
 use std::sync::Arc;
 
+use machine::own_logs::{UNSYNCED_EPOCH_TAG, decode_epoch};
 use model::{LeaderEpoch, Offset, PartitionIndex, ProducerId, Timestamp, TopicId, TopicName, own_tags};
 
 use crate::records::{OffsetCommitKey, OffsetCommitValue};
@@ -16,6 +18,7 @@ pub(crate) use commit::CommitValidator;
 pub(crate) use expire::{delete_orphaned_offsets, delete_topic_offsets};
 pub(crate) use keep::Kept;
 pub use keep::{LogStarts, OverduePartitions};
+pub use lower::LoweredOffset;
 
 /// The tag of the empty tagged field that marks an offset record as copied by a mirror. Apache Kafka ignores the field.
 const COPY_TAG: u32 = own_tags::MIRROR.cast_unsigned();
@@ -44,6 +47,9 @@ pub struct CommittedOffset {
     /// True if a mirror has copied this offset from another cluster. A mirror may replace such an offset with a lower
     /// one, but it never moves any other offset backwards.
     pub is_copy: bool,
+    /// The leader epoch of the record before the offset, if the coordinator's node had that record and had not synced
+    /// it. See [`machine::own_logs`].
+    unsynced_epoch: Option<LeaderEpoch>,
     /// The earliest time at which the group is known to have committed for this partition.
     used_since: Timestamp,
     /// The position of this commit among all replayed commits. Of two commits for a partition, the later one wins.
@@ -87,6 +93,15 @@ impl Offsets {
     pub fn is_unstable(&self, group: &str, topic: &str, partition: PartitionIndex) -> bool {
         let topics = self.open_transactions.get(group);
         topics.and_then(|it| it.get(topic)).is_some_and(|partitions| partitions.contains_key(&partition))
+    }
+
+    /// Returns the offsets that open transactions contain for a group's partition.
+    fn pending_offsets(&self, key: &OffsetCommitKey) -> impl Iterator<Item = &CommittedOffset> {
+        let (group, topic) = (key.group.as_str(), &*key.topic);
+        let partitions = self.open_transactions.get(group).and_then(|topics| topics.get(topic));
+        let producers = partitions.and_then(|partitions| partitions.get(&key.partition));
+        let pending_of = move |producer| self.pending.get(producer)?.get(group)?.get(topic)?.get(&key.partition);
+        producers.into_iter().flat_map(Map::keys).filter_map(pending_of)
     }
 
     /// Returns true if a producer's open transaction contains more than `limit` offsets.
@@ -175,6 +190,7 @@ impl Offsets {
             expires_at: (value.expire_timestamp.0 != -1).then_some(value.expire_timestamp),
             topic_id: value.topic_id,
             is_copy: value.unknown_tags.contains_key(&COPY_TAG),
+            unsynced_epoch: value.unknown_tags.get(&UNSYNCED_EPOCH_TAG).and_then(|field| decode_epoch(field)),
             used_since,
             sequence: self.sequence,
         }

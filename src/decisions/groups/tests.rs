@@ -8,6 +8,7 @@ mod join;
 mod keep;
 pub(crate) mod kit;
 mod leave;
+mod lower;
 mod manage;
 mod offsets;
 mod random;

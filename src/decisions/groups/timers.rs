@@ -15,6 +15,8 @@ pub enum Timer {
     Sync,
     /// The deadline for the response to a client that waits for the share coordinators.
     ShareState,
+    /// The time to lower the offsets whose records were lost.
+    Lowering,
     /// The session timeout of a member.
     Session(MemberId),
     /// The deadline for a member of a consumer group to revoke partitions.

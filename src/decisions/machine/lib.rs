@@ -11,6 +11,7 @@
 mod call;
 mod expiry_clock;
 mod loaded_records;
+pub mod own_logs;
 mod shard;
 #[cfg(test)]
 mod tests;

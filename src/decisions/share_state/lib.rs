@@ -18,6 +18,7 @@ mod batches;
 mod calls;
 pub mod in_flight;
 mod key;
+mod lower;
 mod record;
 pub mod records;
 mod requests;
@@ -26,13 +27,16 @@ mod state;
 mod tests;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use machine::own_logs::OwnLogs;
 use machine::{EventContext, Machine, Outcome, Scope};
 use model::TopicId;
 
 pub use batches::StateBatch;
 pub use calls::*;
 pub use key::SharePartitionKey;
+pub use lower::Lowered;
 pub use record::{Change, Record, RecordError};
 use requests::Decision;
 pub use state::{SharePartition, State};
@@ -49,38 +53,65 @@ pub struct Settings {
 /// An input of the coordinator.
 #[derive(Clone, Debug)]
 pub enum Event {
-    /// A request, with the token that its [`Reply`] will carry.
+    /// A request, with the token that its [`Effect::Reply`] will carry.
     Request(u64, Request),
     /// Topics were deleted, so the state of their share partitions is deleted too.
     TopicsDeleted(BTreeSet<TopicId>),
     /// Writes a new snapshot of each share partition whose snapshot is old. The log can be pruned only up to the oldest
     /// snapshot that is still needed, so an idle share partition would otherwise hold back pruning. Sent periodically.
     SnapshotCold,
-    /// Changes nothing. The runtime sends this event when loading ends and when a timer fires, because this coordinator
-    /// has no work to do in either case.
+    /// The partition has finished loading, so the coordinator lowers the states whose records were lost.
+    Loaded,
+    /// Changes nothing. This is the runtime's event for a timer, and this coordinator has none.
     Nothing,
 }
 
-/// The response to the request with this token. It is sent once the request's records are committed.
+/// Work that the caller must do after the event's records are committed.
 #[derive(Debug, PartialEq)]
-pub struct Reply(pub u64, pub Response);
+pub enum Effect {
+    /// Send the response to the request with this token.
+    Reply(u64, Response),
+    /// Log that these states were lowered, because their records were lost.
+    ReportLowered(Vec<Lowered>),
+}
 
 /// The coordinator of one partition of `__share_group_state`. It has no soft state.
-pub struct ShareStates(pub Settings);
+pub struct ShareStates {
+    /// The configuration.
+    pub settings: Settings,
+    /// The logs of the coordinator's node.
+    pub logs: Arc<dyn OwnLogs>,
+}
 
 impl Machine for ShareStates {
     type State = State;
     type Event = Event;
     type Record = Record;
-    type Effect = Reply;
+    type Effect = Effect;
 
     fn decide(&mut self, state: &State, at: EventContext, event: Event) -> Outcome<Self> {
-        let mut decision = Decision { settings: self.0, state, at, records: vec![] };
+        let mut lowered_state;
+        let (settings, logs) = (self.settings, &*self.logs);
+        let mut decision = Decision { settings, logs, state, at, records: vec![], lowered: vec![] };
         let (mut effects, mut scope) = (vec![], Scope::All);
         match event {
             Event::Request(to, request) => {
                 scope = request.key().map_or(Scope::All, SharePartitionKey::scope);
-                effects.push(Reply(to, decision.handle(request)));
+                if let Request::Read(Addressed { key, .. }) | Request::Summarize(Addressed { key, .. }) = &request {
+                    decision.lower(key);
+                }
+                // The request must see the lowered state.
+                if let Some(lowering) = decision.records.first() {
+                    lowered_state = state.clone();
+                    lowered_state.replay(lowering);
+                    decision.state = &lowered_state;
+                }
+                effects.push(Effect::Reply(to, decision.handle(request)));
+            }
+            Event::Loaded => {
+                for key in state.partitions.keys() {
+                    decision.lower(key);
+                }
             }
             Event::TopicsDeleted(topics) => {
                 let keys = state.partitions.keys().filter(|key| topics.contains(&key.topic_id));
@@ -88,6 +119,9 @@ impl Machine for ShareStates {
             }
             Event::SnapshotCold => snapshot_cold(&mut decision),
             Event::Nothing => {}
+        }
+        if !decision.lowered.is_empty() {
+            effects.push(Effect::ReportLowered(decision.lowered));
         }
         Outcome { records: decision.records, effects, atomic: false, scope }
     }

@@ -2,11 +2,13 @@
 //! decides which error a client gets.
 
 use machine::EventContext;
+use machine::own_logs::OwnLogs;
 use model::{ApiError, ErrorCode, LeaderEpoch, Offset};
 use sorting::Collect as _;
 
 use crate::batches::combine;
 use crate::calls::*;
+use crate::lower::{Lowered, end_of};
 use crate::records::{ShareSnapshotValue, ShareUpdateValue};
 use crate::state::stored;
 use crate::{Change, Record, Settings, SharePartition, SharePartitionKey, State};
@@ -14,9 +16,11 @@ use crate::{Change, Record, Settings, SharePartition, SharePartitionKey, State};
 /// The event that is being handled.
 pub(crate) struct Decision<'a> {
     pub settings: Settings,
+    pub logs: &'a dyn OwnLogs,
     pub state: &'a State,
     pub at: EventContext,
     pub records: Vec<Record>,
+    pub lowered: Vec<Lowered>,
 }
 
 impl<'a> Decision<'a> {
@@ -58,6 +62,7 @@ impl<'a> Decision<'a> {
             delivery_complete_count: if start_offset == Offset(-1) { -1 } else { 0 },
             create_timestamp: self.at.wall,
             write_timestamp: self.at.wall,
+            unknown_tags: self.tags_for(&request.key, start_offset),
             ..Default::default()
         };
         self.push(&request.key, Change::Snapshot(snapshot));
@@ -72,7 +77,13 @@ impl<'a> Decision<'a> {
         require(request.exists, ErrorCode::UnknownTopicOrPartition)?;
         let SharePartition { state_epoch, start_offset, delivery_complete_count, .. } = *current;
         if leader_epoch != current.highest_leader_epoch {
-            let update = ShareUpdateValue { leader_epoch, start_offset, delivery_complete_count, ..Default::default() };
+            let update = ShareUpdateValue {
+                leader_epoch,
+                start_offset,
+                delivery_complete_count,
+                unknown_tags: self.tags_for(&request.key, end_of(start_offset, &current.batches)),
+                ..Default::default()
+            };
             self.update(&request.key, current, update);
         }
         Ok(PartitionState { state_epoch, start_offset, batches: current.batches.to_vec() })
@@ -90,11 +101,14 @@ impl<'a> Decision<'a> {
         require(current.state_epoch == update.state_epoch, ErrorCode::FencedStateEpoch)?;
         require(request.exists, ErrorCode::UnknownTopicOrPartition)?;
         let (start_offset, count) = update.after(current.start_offset, current.delivery_complete_count);
+        let batches = combine(update.batches.iter().copied(), start_offset);
+        let end = end_of(start_offset, &current.batches).max(end_of(start_offset, &batches));
         let value = ShareUpdateValue {
             leader_epoch: current.leader_epoch,
             start_offset,
             delivery_complete_count: count,
-            state_batches: stored(&combine(update.batches.iter().copied(), start_offset)),
+            state_batches: stored(&batches),
+            unknown_tags: self.tags_for(&request.key, end),
             ..Default::default()
         };
         self.update(&request.key, current, value);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use model::{LeaderEpoch, Offset, Timestamp};
 
 use crate::batches::combine;
+use crate::lower::{tags_of, unsynced_epoch_in};
 use crate::records::{self, ShareSnapshotValue, ShareUpdateValue};
 use crate::{Change, Record, SharePartitionKey, StateBatch, convert_batch};
 
@@ -30,6 +31,9 @@ pub struct SharePartition {
     pub delivery_complete_count: i32,
     /// The states of offsets from the start offset on.
     pub batches: Arc<[StateBatch]>,
+    /// The leader epoch of the last record that the state covers, if the coordinator's node had that record and had not
+    /// synced it. See [`machine::own_logs`].
+    pub unsynced_epoch: Option<LeaderEpoch>,
     /// The number of the last snapshot.
     pub snapshot_epoch: i32,
     /// The offset of the last snapshot in `__share_group_state`.
@@ -78,6 +82,7 @@ impl SharePartition {
             start_offset: value.start_offset,
             delivery_complete_count: value.delivery_complete_count,
             batches: value.state_batches.iter().map(|it| convert_batch!(it => StateBatch)).collect(),
+            unsynced_epoch: unsynced_epoch_in(&value.unknown_tags),
             snapshot_epoch: value.snapshot_epoch,
             snapshot_at: offset,
             updates: 0,
@@ -95,6 +100,7 @@ impl SharePartition {
             start_offset,
             delivery_complete_count: value.delivery_complete_count,
             batches: combine(self.batches.iter().copied().chain(changed), start_offset).into(),
+            unsynced_epoch: unsynced_epoch_in(&value.unknown_tags),
             updates: self.updates.saturating_add(1),
             ..self.clone()
         }
@@ -111,7 +117,7 @@ impl SharePartition {
             create_timestamp,
             write_timestamp,
             state_batches: stored(&self.batches),
-            ..Default::default()
+            unknown_tags: tags_of(self.unsynced_epoch),
         }
     }
 }

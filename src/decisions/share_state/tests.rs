@@ -1,8 +1,10 @@
 //! Tests of the share coordinator.
 
 mod histories;
+mod lower;
 
 use bytes::BytesMut;
+use machine::own_logs::NoLogs;
 use machine::{Call, Shard};
 use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId};
 
@@ -10,6 +12,10 @@ use crate::batches::combine;
 use crate::*;
 
 const SETTINGS: Settings = Settings { updates_per_snapshot: 3, cold_snapshot_interval_ms: 1_000 };
+
+fn coordinator() -> ShareStates {
+    ShareStates { settings: SETTINGS, logs: Arc::new(NoLogs) }
+}
 
 fn key(partition: i32) -> SharePartitionKey {
     SharePartitionKey {
@@ -36,10 +42,10 @@ struct Kit {
 
 impl Kit {
     fn new() -> Self {
-        Self { shard: Shard::new(ShareStates(SETTINGS)), now: Timestamp(5_000) }
+        Self { shard: Shard::new(coordinator()), now: Timestamp(5_000) }
     }
 
-    fn event(&mut self, event: Event) -> Vec<Reply> {
+    fn event(&mut self, event: Event) -> Vec<Effect> {
         let written = self.shard.on_event_written(self.now, event, |append| {
             Ok::<_, machine::RejectedAppend<()>>(append.base.plus(append.records.len() as i64))
         });
@@ -47,7 +53,9 @@ impl Kit {
     }
 
     fn call<C: Call<Request, Response>>(&mut self, request: C) -> C::Reply {
-        let [Reply(_, response)] = self.event(Event::Request(0, request.into())).try_into().unwrap();
+        let Effect::Reply(_, response) = self.event(Event::Request(0, request.into())).remove(0) else {
+            panic!("a request should get a reply")
+        };
         C::reply(response).unwrap()
     }
 

@@ -28,6 +28,7 @@ pub use self::shard::GroupShard;
 use self::shard::Services;
 pub use self::streams_topics::Patience;
 use self::streams_topics::StreamsTopics;
+use crate::own_logs::BrokerLogs;
 use crate::share::Persister;
 
 /// The group coordinators of this broker, and their view of the cluster.
@@ -49,10 +50,16 @@ pub type PendingGroupReply<C> = Pending<GroupShard, C>;
 impl GroupCoordinators {
     /// Creates an empty set of coordinators. A coordinator starts whenever this broker becomes the leader of a
     /// partition of the offsets topic.
-    pub fn new(config: &NodeConfig, persister: Arc<Persister>, controllers: Arc<Controllers>) -> Self {
+    pub fn new(
+        config: &NodeConfig,
+        replicas: Arc<ReplicaManager>,
+        persister: Arc<Persister>,
+        controllers: Arc<Controllers>,
+    ) -> Self {
         let settings = settings(config);
         let assignors = settings.consumer.assignors.clone();
-        let new_state_machine = move || Groups::new(settings.clone());
+        let logs = Arc::new(BrokerLogs(replicas));
+        let new_state_machine = move || Groups::new(settings.clone()).with_logs(logs.clone());
         let runtime_config = RuntimeConfig {
             compression: coordinator_runtime::compression(config.groups.offsets_topic_compression_codec),
             load_buffer: usize::try_from(config.groups.offsets_load_buffer_size).unwrap_or_default(),

@@ -19,6 +19,7 @@ mod mirror_link;
 mod node;
 #[cfg(test)]
 mod node_tests;
+mod own_logs;
 mod peers;
 #[cfg(feature = "probe")]
 mod probe;

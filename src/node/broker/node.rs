@@ -141,8 +141,8 @@ impl Node {
         let mirrors = Mirrors::new(&replicas, connector.channel.clone(), Box::new(link));
         Arc::new_cyclic(|me: &Weak<Self>| {
             let share = Arc::new(Share::new(connector, replicas.clone(), me));
-            let groups =
-                Arc::new(GroupCoordinators::new(&config, share.persister.clone(), connector.controllers.clone()));
+            let (persister, controllers) = (share.persister.clone(), connector.controllers.clone());
+            let groups = Arc::new(GroupCoordinators::new(&config, replicas.clone(), persister, controllers));
             Self {
                 me: me.clone(),
                 group_watch: Arc::new(GroupWatch::new(replicas.clone(), groups.clone(), connector)),

@@ -37,9 +37,9 @@ impl Share {
     ) -> Self {
         let persister = Arc::new(Persister::new(connector, own));
         Self {
-            delivery: Delivery::new(replicas, persister.clone(), connector, Weak::<H>::clone(own)),
+            delivery: Delivery::new(replicas.clone(), persister.clone(), connector, Weak::<H>::clone(own)),
             persister,
-            coordinators: ShareCoordinators::new(connector.metadata.clone()),
+            coordinators: ShareCoordinators::new(replicas),
             leaders: Arc::new(connector.pool("share-lag")),
         }
     }

@@ -61,6 +61,7 @@ impl Kit {
                 Effect::RefreshRegexes(regex_refresh) => responses.extend(self.event(regex_refresh.run())),
                 Effect::ChangeShareState(change) => panic!("a consumer group has no share state: {change:?}"),
                 Effect::ReportOverBudget(groups) => panic!("no offsets should be kept: {groups:?}"),
+                Effect::ReportLowered(group, _) => panic!("no records of {group} should be lost"),
                 Effect::ReportLargeCommit(group) => panic!("the commits of {group} should be small"),
                 Effect::Response { to, body } => responses.push((to, body)),
             }

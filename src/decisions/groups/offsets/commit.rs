@@ -18,6 +18,11 @@ use crate::{
 /// The maximum length of a string in a record, in bytes.
 const MAX_STRING_LEN: usize = i16::MAX as usize;
 
+/// An upper bound on the size of an offset's record, excluding its strings and Ottla's tagged fields.
+const RECORD_BYTES: usize = 64;
+/// An upper bound on what an unsynced epoch and the topic id that it needs add to a record.
+const UNSYNCED_EPOCH_BYTES: usize = 32;
+
 /// The partitions for which a client may commit offsets (`CommitPartitionValidator`).
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum CommitValidator {
@@ -147,7 +152,8 @@ impl Groups {
     ) -> Result<Vec<RejectedOffset>, ErrorCode> {
         // Check the size before building the records. Every record has its own copy of the group id, so a long id and
         // many partitions could use a lot of memory.
-        if !self.offsets_fit_in_batch(group, &topics) {
+        let has_room_for_epochs = self.offsets_fit_in_batch(group, &topics, RECORD_BYTES + UNSYNCED_EPOCH_BYTES);
+        if !has_room_for_epochs && !self.offsets_fit_in_batch(group, &topics, RECORD_BYTES) {
             out.effects.push(crate::Effect::ReportLargeCommit(group.into()));
             return Err(ErrorCode::UnknownServerError); // A commit is atomic, so it cannot be split across batches.
         }
@@ -186,22 +192,25 @@ impl Groups {
                 if may_be_kept && state.offsets.is_in_lasting_use(&key, committed_at) {
                     value.unknown_tags.insert(LASTING_USE_TAG, Default::default());
                 }
+                if has_room_for_epochs {
+                    self.add_unsynced_epoch(&key, &mut value);
+                }
                 out.records.push(record(key, value));
             }
         }
         Ok(rejected)
     }
 
-    /// Returns true if the records of a commit can be encoded and fit in one batch.
-    fn offsets_fit_in_batch(&self, group: &str, topics: &[CommitTopic]) -> bool {
-        const PER_RECORD: usize = 64; // An upper bound on a record's size in bytes, excluding its strings.
+    /// Returns true if the records of a commit can be encoded and fit in one batch. Each record is taken to have
+    /// `record_bytes` besides its strings.
+    fn offsets_fit_in_batch(&self, group: &str, topics: &[CommitTopic], record_bytes: usize) -> bool {
         let (mut bytes, mut longest) = (0, group.len());
         for topic in topics {
             longest = longest.max(topic.name.len());
             for partition in &topic.partitions {
                 let metadata = partition.metadata.as_deref().unwrap_or_default();
                 if !self.is_too_long(metadata) {
-                    bytes += group.len() + topic.name.len() + metadata.len() + PER_RECORD;
+                    bytes += group.len() + topic.name.len() + metadata.len() + record_bytes;
                 }
             }
         }

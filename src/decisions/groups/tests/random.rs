@@ -168,6 +168,7 @@ fn responses(effects: Vec<Effect>) -> impl Iterator<Item = (Token, Response)> {
         Effect::RefreshRegexes(_)
         | Effect::ChangeShareState(_)
         | Effect::ReportOverBudget(_)
+        | Effect::ReportLowered(..)
         | Effect::ReportLargeCommit(_) => None,
     })
 }

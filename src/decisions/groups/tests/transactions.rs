@@ -11,7 +11,7 @@ fn producer(id: i64) -> ProducerIdAndEpoch {
 }
 
 /// Commits an offset in the producer's transaction, and leaves the transaction open.
-fn pending(script: &mut Script, producer_id: i64, topic: &str, offset: i64) {
+pub(super) fn pending(script: &mut Script, producer_id: i64, topic: &str, offset: i64) {
     let OffsetCommit { group, member, instance, generation, topics, .. } = committing(topic, offset);
     let check = TransactionCheck::Ongoing;
     let request = TxnOffsetCommit {
@@ -27,7 +27,7 @@ fn pending(script: &mut Script, producer_id: i64, topic: &str, offset: i64) {
     send(script, producer_id as u64, "commit in a transaction", Request::TxnOffsetCommit(request));
 }
 
-fn end(script: &mut Script, producer_id: i64, commit: bool) {
+pub(super) fn end(script: &mut Script, producer_id: i64, commit: bool) {
     let request = EndTransaction {
         producer: producer(producer_id),
         commit,

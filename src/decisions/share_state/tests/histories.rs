@@ -58,7 +58,7 @@ impl History {
             wall: Timestamp(self.now),
             next: self.shard.next_offset(),
         };
-        let mut foreseen = ShareStates(SETTINGS).decide(self.shard.latest(), at, event.clone());
+        let mut foreseen = coordinator().decide(self.shard.latest(), at, event.clone());
         let output = self.shard.on_event(Timestamp(self.now), event);
         if let Some(append) = output.append {
             assert!(output.effects.is_empty(), "a reply should wait for its records");
@@ -73,7 +73,11 @@ impl History {
                 self.log.push(record);
             }
         }
-        Some(foreseen.effects.pop().map(|reply| reply.1))
+        match foreseen.effects.pop() {
+            Some(Effect::Reply(_, response)) => Some(Some(response)),
+            Some(effect) => panic!("no records should be lost: {effect:?}"),
+            None => Some(None),
+        }
     }
 
     fn call<T, R>(&mut self, partition: i32, operation: T) -> Option<Result<R, ErrorCode>>
@@ -155,7 +159,7 @@ impl History {
             Step::Prune => {
                 // Only an inventory that the shard releases counts.
                 let replies = self.shard.on_event(Timestamp(self.now), Event::Request(1, TakeInventory.into())).effects;
-                if let Some(Reply(_, Response::TakeInventory(inventory))) = replies.into_iter().next() {
+                if let Some(Effect::Reply(_, Response::TakeInventory(inventory))) = replies.into_iter().next() {
                     self.log.retain(|record| record.offset >= inventory.first_needed);
                 }
             }
@@ -177,7 +181,7 @@ impl History {
                     without_fence(self.shard.committed()),
                     "replay should give the state"
                 );
-                self.shard = Shard::resume(ShareStates(SETTINGS), state, end);
+                self.shard = Shard::resume(coordinator(), state, end);
             }
         }
         Some(())
@@ -214,7 +218,7 @@ proptest! {
     #[test]
     fn the_state_is_that_of_the_committed_writes(steps in prop::collection::vec(step(), 1..120)) {
         let mut history = History {
-            shard: Shard::new(ShareStates(SETTINGS)),
+            shard: Shard::new(coordinator()),
             now: 0,
             rejects: false,
             log: vec![],

@@ -14,6 +14,8 @@ pub(super) struct Losses {
     topic_ids: BTreeMap<TopicName, TopicId>,
     /// The offsets that vanished logs had reached, until they are created again.
     pub(super) vanished: BTreeMap<(TopicId, PartitionIndex), Offset>,
+    /// All logs that had vanished at startup, even if they have been created again.
+    vanished_at_start: BTreeSet<(TopicId, PartitionIndex)>,
     /// For each log that has lost its newest records, the lost offsets that had been synced, but were not known to be
     /// committed.
     uncommitted: BTreeMap<TopicPartition, Range<Offset>>,
@@ -29,6 +31,11 @@ impl LogManager {
     /// logs will be marked as having lost records.
     pub fn vanished(&self) -> Vec<(TopicId, PartitionIndex)> {
         self.losses.lock().vanished.keys().copied().collect()
+    }
+
+    /// Returns true if a replica's directory had vanished at startup, whether or not it has been recreated since.
+    pub fn had_vanished(&self, topic: TopicId, partition: PartitionIndex) -> bool {
+        self.losses.lock().vanished_at_start.contains(&(topic, partition))
     }
 
     /// For a log that has lost its newest records, up to `lost_end`, returns the offset at which the committed ones
@@ -85,6 +92,7 @@ impl LogManager {
             if let Some(id) = topic_ids.get(&at.topic) {
                 let had = losses.vanished.entry((*id, at.partition)).or_insert(offset);
                 *had = offset.max(*had);
+                losses.vanished_at_start.insert((*id, at.partition));
             }
         }
     }

@@ -6,7 +6,9 @@ use bytes::BytesMut;
 use controller_server::Controllers;
 use coordinator_runtime::{CoordinatorShard, EncodedRecord, ShardEffect, leader_epoch_for};
 use groups::share::{PartitionErrors, StateChange, StateOperation};
-use groups::{BatchKind, Effect, Event, GroupId, Groups, Record, RegexRefresh, Request, Response, State, Token};
+use groups::{
+    BatchKind, Effect, Event, GroupId, Groups, LoweredOffset, Record, RegexRefresh, Request, Response, State, Token,
+};
 use metadata::Image;
 use model::batch::{Batch, BatchSettings, EndTransactionMarker, Record as Stored};
 use model::{LeaderEpoch, ProducerIdAndEpoch, Sequence, Timestamp, TransactionCheck};
@@ -21,6 +23,7 @@ pub enum Command {
     ChangeShareState(StateChange),
     ReportOverBudget(Vec<GroupId>),
     ReportLargeCommit(GroupId),
+    ReportLowered(GroupId, Vec<LoweredOffset>),
 }
 
 /// What is needed to run a [`Command`].
@@ -107,6 +110,7 @@ impl CoordinatorShard for GroupShard {
             Effect::RefreshRegexes(refresh) => ShardEffect::Command(Command::RefreshRegexes(refresh)),
             Effect::ChangeShareState(change) => ShardEffect::Command(Command::ChangeShareState(change)),
             Effect::ReportLargeCommit(group) => ShardEffect::Command(Command::ReportLargeCommit(group)),
+            Effect::ReportLowered(group, offsets) => ShardEffect::Command(Command::ReportLowered(group, offsets)),
             Effect::ReportOverBudget(groups) => ShardEffect::Command(Command::ReportOverBudget(groups)),
         }
     }
@@ -123,6 +127,16 @@ impl CoordinatorShard for GroupShard {
                 tracing::warn!(
                     group = ?model::cut(&group, 200),
                     "refused an offset commit, because its records exceed max.message.bytes of __consumer_offsets"
+                );
+                None
+            }
+            Command::ReportLowered(group, offsets) => {
+                let first = offsets.iter().take(10).map(|it| format!("{} from {} to {}", it.at, it.from, it.to));
+                tracing::warn!(
+                    group = ?model::cut(&group, 200),
+                    partitions = offsets.len(),
+                    first = ?Vec::from_iter(first),
+                    "lowered committed offsets, because the log has lost the records below them"
                 );
                 None
             }

@@ -1,7 +1,6 @@
 //! Share coordinators: one state machine for each partition of `__share_group_state` that this broker leads
 //! (`ShareCoordinatorService`).
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,10 +15,12 @@ use model::batch::{Batch, BatchSettings, Record as Stored};
 use model::{LeaderEpoch, PartitionIndex, Sequence, Timestamp, TopicId};
 use replicas::{MetadataCache, ReplicaManager};
 use share_state::{
-    Addressed, Event, Record, Reply, Request, Response, Settings, SharePartitionKey, ShareStates, State,
+    Addressed, Effect, Event, Lowered, Record, Request, Response, Settings, SharePartitionKey, ShareStates, State,
 };
 use sorting::Collect as _;
 use telemetry::Counter;
+
+use crate::own_logs::BrokerLogs;
 
 /// A write with more batches than this is handled on a blocking thread.
 const MANY_BATCHES: usize = 500;
@@ -33,7 +34,8 @@ pub struct ShareCoordinators {
 }
 
 impl ShareCoordinators {
-    pub(super) fn new(metadata: Arc<MetadataCache>) -> Self {
+    pub(super) fn new(replicas: Arc<ReplicaManager>) -> Self {
+        let metadata = replicas.metadata.clone();
         let config = &metadata.config().share_groups;
         let runtime = RuntimeConfig {
             compression: coordinator_runtime::compression(config.state_topic_compression_codec),
@@ -44,7 +46,8 @@ impl ShareCoordinators {
             updates_per_snapshot: config.updates_per_snapshot,
             cold_snapshot_interval_ms: config.cold_snapshot_interval_ms.into(),
         };
-        let shards = Coordinators::new(Runtime::new(runtime, (), move || ShareStates(settings)));
+        let logs = Arc::new(BrokerLogs(replicas));
+        let shards = Coordinators::new(Runtime::new(runtime, (), move || ShareStates { settings, logs: logs.clone() }));
         Self { metadata, shards, writes: Counter::default() }
     }
 
@@ -137,10 +140,11 @@ impl CoordinatorShard for ShareShard {
     type State = State;
     type Event = Event;
     type Record = Record;
-    type Effect = Reply;
+    type Effect = Effect;
     type Request = Request;
     type Reply = Response;
-    type Command = Infallible;
+    /// The only command logs that states were lowered.
+    type Command = Vec<Lowered>;
     type Services = ();
 
     const TOPIC: &'static str = "__share_group_state";
@@ -150,23 +154,34 @@ impl CoordinatorShard for ShareShard {
     }
 
     fn loaded_event() -> Event {
-        Event::Nothing
+        Event::Loaded
     }
 
     fn tick_event() -> Event {
         Event::Nothing
     }
 
-    fn shard_effect(Reply(to, response): Reply) -> ShardEffect<Self> {
-        ShardEffect::Reply(to, response)
+    fn shard_effect(effect: Effect) -> ShardEffect<Self> {
+        match effect {
+            Effect::Reply(to, response) => ShardEffect::Reply(to, response),
+            Effect::ReportLowered(lowered) => ShardEffect::Command(lowered),
+        }
     }
 
-    fn is_reply(_: &Reply) -> bool {
-        true
+    fn is_reply(effect: &Effect) -> bool {
+        matches!(effect, Effect::Reply(..))
     }
 
-    async fn run_command(command: Infallible, _: LeaderEpoch, _: Arc<()>) -> Option<Event> {
-        match command {}
+    async fn run_command(lowered: Vec<Lowered>, _: LeaderEpoch, _: Arc<()>) -> Option<Event> {
+        let first = lowered.iter().take(10).map(|Lowered { key, from, to }| {
+            format!("{}:{}:{} from {from} to {to}", model::cut(&key.group, 200), key.topic_id, key.partition)
+        });
+        tracing::warn!(
+            partitions = lowered.len(),
+            first = ?Vec::from_iter(first),
+            "lowered the state of share groups, because the log has lost the records that they had consumed"
+        );
+        None
     }
 
     fn is_heavy(_: &ShareStates, state: &State, event: &Event) -> bool {
@@ -175,9 +190,10 @@ impl CoordinatorShard for ShareShard {
                 let stored = state.partitions.get(&write.key).map_or(0, |it| it.batches.len());
                 stored + write.operation.batches.len() > MANY_BATCHES
             }
-            Event::Request(_, Request::TakeInventory(_)) | Event::TopicsDeleted(_) | Event::SnapshotCold => {
-                !state.partitions.is_empty()
-            }
+            Event::Request(_, Request::TakeInventory(_))
+            | Event::TopicsDeleted(_)
+            | Event::SnapshotCold
+            | Event::Loaded => !state.partitions.is_empty(),
             Event::Request(..) | Event::Nothing => false,
         }
     }

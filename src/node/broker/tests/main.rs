@@ -26,6 +26,7 @@ mod lab;
 mod last_leaders;
 mod leases;
 mod lone_leaders;
+mod lost_records;
 mod names;
 mod offline_dirs;
 mod open_transactions;
