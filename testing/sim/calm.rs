@@ -2,16 +2,19 @@
 
 use std::sync::Arc;
 
+use seed::Dice;
+
 use crate::clients::{Clients, Phase};
 use crate::cluster::{Cluster, Violated};
 use crate::destination::Destination;
+use crate::full_stop;
 use crate::invariants::{Replicas, State};
 use crate::plan::TOPIC;
 use crate::rot::sectors::unhealed_metadata;
 use crate::site::Site;
 
 /// The time for each stage. It covers several of the longest timeouts, which are 30 seconds.
-const LIMIT_MS: u64 = 120_000;
+pub const LIMIT_MS: u64 = 120_000;
 
 const HELD: &str = "an ended transaction holds the last stable offset";
 
@@ -19,10 +22,15 @@ const HELD: &str = "an ended transaction holds the last stable offset";
 pub fn run(cluster: &mut Cluster, clients: &Arc<Clients>) -> Result<usize, Violated> {
     cluster.journal.tell("fault", format_args!("the calm begins"));
     clients.enter(Phase::Calm);
-    cluster.wait("the cluster does not heal", LIMIT_MS, |it| node_that_is_down(it).or_else(|| short_isr(it)))?;
+    heal(cluster)?;
     cluster.wait("damage does not heal", LIMIT_MS, damage)?;
     cluster.wait("damage does not heal", LIMIT_MS, |it| it.nodes.iter().find_map(unhealed_metadata))?;
     cluster.wait("a client is stuck", LIMIT_MS, |_| clients.stuck())?;
+    if cluster.shape.has_full_stop {
+        // The administrator may have begun a last reassignment.
+        heal(cluster)?;
+        full_stop::rehearse(cluster, &mut Dice::new(cluster.journal.now_ms()))?;
+    }
     clients.enter(Phase::Ending);
     cluster.wait("a client is stuck", LIMIT_MS, |_| clients.unfinished())?;
     cluster.wait("the cluster does not settle", LIMIT_MS, unsettled)?;
@@ -34,6 +42,11 @@ pub fn run(cluster: &mut Cluster, clients: &Arc<Clients>) -> Result<usize, Viola
     cluster.invariants.check_files(&cluster.nodes);
     let records = clients.check_history(&cluster.invariants.metadata.newest());
     cluster.verdict().map(|()| records)
+}
+
+/// Waits until all nodes serve, and all replicas are in sync.
+pub fn heal(cluster: &mut Cluster) -> Result<(), Violated> {
+    cluster.wait("the cluster does not heal", LIMIT_MS, |it| node_that_is_down(it).or_else(|| short_isr(it)))
 }
 
 /// Follows on the source's calm, which leaves it still. The mirror must stop, and the copy must serve without the source.

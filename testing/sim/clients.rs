@@ -13,6 +13,7 @@ mod outcomes;
 mod producer;
 mod progress;
 mod registrar;
+mod resuming_group;
 mod session;
 mod share_member;
 mod transactional;
@@ -60,6 +61,8 @@ pub enum Role {
     ClassicMember,
     ConsumerMember,
     ShareMember,
+    /// Writes with acks=1 to a lone leader, and reads in a group that the same node coordinates.
+    ResumingGroup,
     Administrator,
     Trimmer,
     /// A client of the schema registry.
@@ -129,7 +132,8 @@ impl Role {
         roles.extend(has_administrator.then_some(Self::Administrator));
         roles.extend((shape.has_store || shape.cleanup.compacts).then_some(Self::LateConsumer));
         roles.extend(shape.cleanup.is_trimmed.then_some(Self::Trimmer));
-        // A lone leader commits acks=1 records without a sync, so a power cut may take them.
+        // A lone leader commits acks=1 records without a sync, so a power cut may take them. They get their own topic.
+        roles.extend(shape.has_lone_leaders.then_some(Self::ResumingGroup));
         let has_leader_acks = (shape.crashes == Crashes::Never || dice.one_in(4)) && !shape.has_lone_leaders;
         roles.extend(has_leader_acks.then_some(Self::LeaderAcksProducer));
         roles.extend([Self::Registrar; 2].into_iter().filter(|_| shape.has_registry));
@@ -180,6 +184,7 @@ impl Clients {
             Role::ClassicMember => self.spawn(machine, name, seed, classic_member::run),
             Role::ConsumerMember => self.spawn(machine, name, seed, consumer_member::run),
             Role::ShareMember => self.spawn(machine, name, seed, share_member::run),
+            Role::ResumingGroup => self.spawn(machine, name, seed, resuming_group::run),
             Role::Administrator => self.spawn(machine, name, seed, admin::run),
         }
     }

@@ -13,6 +13,7 @@ use crate::cluster::Cluster;
 use crate::dice::Draw;
 use crate::dns::Dns;
 use crate::full_disk;
+use crate::full_stop;
 use crate::journal::Seconds;
 use crate::node::{BROKER_PORT, metadata_dir};
 use crate::plan::{Crashes, INTERNAL_PARTITIONS, Shape, TOPIC};
@@ -62,6 +63,8 @@ impl Victim {
 enum Kind {
     /// A controlled shutdown.
     Stop,
+    /// A controlled shutdown of all nodes, after which one stays down for longer.
+    FullStop,
     Crash(Crash),
     /// A crash at one of the next changes to the disk.
     CrashAtWrite(Crash),
@@ -274,7 +277,7 @@ fn draw_kinds(dice: &mut Dice, shape: &Shape) -> Vec<Kind> {
         return vec![K::SlowDisk, K::FrozenDisk];
     }
     let crash = if shape.crashes == Crashes::KillsOnly { Crash::Kill } else { Crash::PowerOff };
-    let mut crashes = vec![K::Stop, K::Crash(Crash::Kill), K::Crash(crash), K::FailingDisk];
+    let mut crashes = vec![K::Stop, K::FullStop, K::Crash(Crash::Kill), K::Crash(crash), K::FailingDisk];
     crashes.extend([K::CrashAtWrite(crash), K::SlowDiskThenCrash(crash), K::SlowDiskThenCrash(Crash::Kill)]);
     crashes.extend([K::CutThenCrash(crash); 2]);
     if shape.crashes == Crashes::OneAtATime {
@@ -337,6 +340,8 @@ fn draw_storm(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
                 }
                 (victim, lasts_ms + dice.within(5_000..=12_000))
             }
+            // Long enough for the wait for a last leader to end.
+            K::FullStop if dice.one_in(2) => (victim, lasts_ms + 40_000),
             // Long enough for the followers to complain.
             K::CutThenCrash(_) | K::CutFollowers => (victim, lasts_ms + 5_000),
             K::SlowDisk | K::FrozenDisk | K::FullDisk | K::FullDisks if dice.one_in(2) => {
@@ -409,6 +414,7 @@ impl Fault {
         let sound = cluster.sound_disk();
         match kind {
             Kind::Stop => cluster.node(id).stop(),
+            Kind::FullStop => full_stop::begin(cluster, id, &mut dice),
             Kind::Crash(crash) => cluster.node(id).crash(crash),
             Kind::CrashAtWrite(crash) => {
                 machine.crash_in(dice.below(12), crash);

@@ -15,6 +15,7 @@ mod dice;
 mod dns;
 mod faults;
 mod full_disk;
+mod full_stop;
 mod invariants;
 mod journal;
 mod logs;

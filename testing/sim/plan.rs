@@ -18,6 +18,8 @@ use crate::tuning::{self, Replication};
 
 /// The topic whose history is checked.
 pub const TOPIC: &str = "ledger";
+/// The topic of [`Role::ResumingGroup`]. A power cut may take its committed records, so the invariants leave it out.
+pub const UNSYNCED_TOPIC: &str = "unsynced";
 /// The number of partitions of each internal topic.
 pub const INTERNAL_PARTITIONS: i32 = 2;
 
@@ -70,6 +72,8 @@ pub struct Shape {
     pub crashes: Crashes,
     /// True if nothing fails, but nodes are restarted cleanly and an administrator moves leaders.
     pub has_only_planned_changes: bool,
+    /// True if the healed cluster goes through a [full stop](crate::full_stop::rehearse).
+    pub has_full_stop: bool,
     /// The node on which all faults fall, in a run that is a [siege](crate::siege).
     pub outcast: Option<i32>,
     /// True if disks [damage](crate::rot) what they have synced.
@@ -237,6 +241,7 @@ impl Shape {
             has_racks: dice.one_in(3),
             crashes,
             has_only_planned_changes: false,
+            has_full_stop: false,
             outcast,
             has_rot,
             max_open_files: dice.pick(&[48, 4_096, 4_096]),
@@ -268,7 +273,8 @@ impl fmt::Display for Shape {
         let tiers = if self.has_store { ", tiered storage" } else { "" };
         let racks = if self.has_racks { ", racks" } else { "" };
         let planned = if self.has_only_planned_changes { ", only planned changes" } else { "" };
-        writeln!(f, "  {partitions} partitions{tiers}{racks}, crashes: {crashes:?}{planned}")?;
+        let full_stop = if self.has_full_stop { ", a full stop" } else { "" };
+        writeln!(f, "  {partitions} partitions{tiers}{racks}, crashes: {crashes:?}{planned}{full_stop}")?;
         writeln!(f, "  {:?}, {:?}", self.replication, self.cleanup)?;
         writeln!(f, "  outcast: {:?}, open files: {}", self.outcast, self.max_open_files)?;
         let settings = self.settings.iter().map(|(key, value)| format!("{key}={value}"));

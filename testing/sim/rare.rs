@@ -32,6 +32,9 @@ events! {
     BelowMinIsr "an ISR falls below min.insync.replicas";
     LoneLeaderLosesPower "a leader without followers or a flush setting loses power";
     EligibleElected "an eligible leader replica is elected";
+    FullStop "a healthy cluster is stopped, and one broker stays down";
+    LastLeaderTooLate "the wait for a last leader ends", logged "the last leader of";
+    AcknowledgedDropped "a former leader sets records with acks=1 aside", logged "dropped records with acks=1";
     MostCompleteElected "the most complete replica is elected", logged "the most complete replica";
     WipedInBlackout "a broker loses its disks while all nodes are down";
     WipedWithShortIsr "the same while a replica is out of sync";
@@ -106,6 +109,7 @@ events! {
     LeftFetchSession "a partition leaves a consumer's fetch session";
     ConsumerBehindStart "a consumer falls behind the log start";
     LateOffsetCommit "a late commit replaces a newer offset";
+    ReadAgain "a group resumes below its last commit, after a power cut took records";
     MemberFenced "a group member is expelled";
     PartitionHandedOver "a partition passes to another group member";
     SchemaDeleted "a schema is deleted for good";

@@ -19,7 +19,7 @@ use wire::messages::add_raft_voter::{AddRaftVoterRequest, Listener};
 use wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
 
 use super::session::{To, first_error};
-use super::{Client, Phase, share_member};
+use super::{Client, Phase, group, resuming_group, share_member};
 use crate::cleanup::Cleanup;
 use crate::dice::Draw;
 use crate::journal::Journal;
@@ -150,6 +150,11 @@ fn any_partition(client: &mut Client) -> (&'static str, i32) {
 async fn reassign(client: &mut Client) {
     let (topic, index) = any_partition(client);
     let shape = &client.all.shape;
+    let has_resuming_group = topic == "__consumer_offsets" && index == group::offsets_partition(resuming_group::GROUP);
+    if shape.has_lone_leaders && has_resuming_group {
+        // That group's coordinator must stay on the node that has its topic.
+        return;
+    }
     let replication = if topic == TOPIC || shape.has_lone_leaders { shape.replication } else { Replication::DEFAULT };
     let replicas = client.dice.some(replication.replicas, &client.all.shape.brokers);
     client.tell(format_args!("moves {topic}-{index} to {replicas:?}"));

@@ -174,6 +174,12 @@ async fn check_offset(client: &mut Client, group: &str, partition: i32) {
     }
 }
 
+/// Returns the group's partition of `__consumer_offsets`.
+pub fn offsets_partition(group: &str) -> i32 {
+    let java_hash = group.bytes().fold(0i32, |hash, byte| hash.wrapping_mul(31).wrapping_add(byte.into()));
+    java_hash.checked_abs().unwrap_or(0) % INTERNAL_PARTITIONS
+}
+
 /// Returns a group's offset, or -1, once no open transaction can change it.
 pub async fn committed_offset(client: &mut Client, group: &str, partition: i32) -> i64 {
     let topic =
@@ -181,8 +187,7 @@ pub async fn committed_offset(client: &mut Client, group: &str, partition: i32) 
     let wanted =
         OffsetFetchRequestGroup::default().with_group_id(GroupId(string(group))).with_topics(Some(vec![topic]));
     let request = OffsetFetchRequest::default().with_groups(vec![wanted]).with_require_stable(true);
-    let java_hash = group.bytes().fold(0i32, |hash, byte| hash.wrapping_mul(31).wrapping_add(byte.into()));
-    let (to, shard) = (To::Group(group.to_owned()), java_hash.checked_abs().unwrap_or(0) % INTERNAL_PARTITIONS);
+    let (to, shard) = (To::Group(group.to_owned()), offsets_partition(group));
     loop {
         let leader = client.newest_leader("__consumer_offsets", shard);
         let reply = client.call(&to, 8, &request, |response| {

@@ -17,7 +17,7 @@ use super::segments::{self, Content, Cursor};
 use crate::cleanup::Cleanup;
 use crate::journal::Journal;
 use crate::node::Node;
-use crate::plan::TOPIC;
+use crate::plan::{TOPIC, UNSYNCED_TOPIC};
 use crate::rare::Rare;
 use crate::rot::Wound;
 
@@ -150,7 +150,9 @@ impl Replicas {
         let Some(replicas) = replicas_of(node) else { return };
         let wall_ms = self.expires.then(|| node.machine.inspect(host::clock::now).0);
         let (journal, seen) = (&*self.journal, self.seen.entry(node.id).or_default());
-        for (place, partition) in replicas.partitions.all().iter().enumerate() {
+        let partitions = replicas.partitions.all();
+        let checked = partitions.iter().filter(|partition| partition.id.topic.as_str() != UNSYNCED_TOPIC);
+        for (place, partition) in checked.enumerate() {
             let (key, state) = ((partition.topic_id, partition.id.partition.0), State::of(partition));
             // An only replica applies retention also while the partition has no leader.
             if let Some(wall_ms) = wall_ms
