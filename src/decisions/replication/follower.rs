@@ -99,6 +99,8 @@ pub struct Follower {
     is_matched: bool,
     /// True while the partition is kept out of fetches. See [`Follower::set_held`].
     is_held: bool,
+    /// See [`Follower::set_awaits_sync`].
+    awaits_sync: bool,
     /// Consecutive errors.
     errors: u32,
     /// The fetch offset of the last failure that was reported.
@@ -169,6 +171,7 @@ impl Follower {
             in_sync,
             is_matched,
             is_held: false,
+            awaits_sync: false,
             errors,
             stuck_at: None,
             truncated_at,
@@ -201,7 +204,7 @@ impl Follower {
     /// Returns true if the partition can be included in a fetch at `now`.
     pub fn is_ready(&self, now: Timestamp) -> bool {
         match self.state {
-            _ if self.is_held => false,
+            _ if self.is_held || self.awaits_sync => false,
             FetchState::Fetching => true,
             FetchState::Delayed(at) => at <= now,
             FetchState::Truncating | FetchState::Stopped => false,
@@ -218,6 +221,11 @@ impl Follower {
     /// records below the fetch offset.
     pub fn set_held(&mut self, is_held: bool) {
         self.is_held = is_held;
+    }
+
+    /// Keeps the partition out of all fetches until its log is synced, or lets it back in.
+    pub fn set_awaits_sync(&mut self, awaits_sync: bool) {
+        self.awaits_sync = awaits_sync;
     }
 
     /// Returns the end of the delay, if the partition is delayed.

@@ -11,6 +11,7 @@ mod mirrored_tails;
 pub mod request;
 mod sizing;
 mod space;
+mod syncing;
 mod tier;
 mod truncation;
 
@@ -100,6 +101,8 @@ struct LeaderFetcher {
     /// The partitions whose log start offset may not be on disk yet. The leader is told a start offset only once it is
     /// stored.
     unstored: Mutex<BTreeSet<TopicIdPartition>>,
+    /// The partitions that wait for a sync, with the leader epochs in which they are fetched.
+    syncing: Mutex<Vec<(Arc<Partition>, LeaderEpoch)>>,
     sizes: space::LeaderSizes,
     link: link::Link,
     buffers: Arc<ResponseBuffers>,
@@ -161,6 +164,7 @@ impl Fetchers {
                     changed,
                     held,
                     unstored,
+                    syncing: Mutex::default(),
                     sizes,
                     link,
                     buffers: self.buffers.clone(),
@@ -226,7 +230,7 @@ impl LeaderFetcher {
     /// Starts fetching the partition in this leader epoch. Returns false if it is already being fetched in this epoch.
     /// Also returns false if the partition's previous fetcher is still writing to the log; the call is then retried
     /// later.
-    fn add(&self, local: &LocalReplicas, partition: &Partition, epoch: LeaderEpoch) -> bool {
+    fn add(&self, local: &LocalReplicas, partition: &Arc<Partition>, epoch: LeaderEpoch) -> bool {
         let key = (partition.topic_id, partition.id.partition);
         if self.fetcher.lock().follower(key).is_some_and(|follower| follower.leader_epoch() == epoch) {
             return false;
@@ -245,6 +249,8 @@ impl LeaderFetcher {
             fetcher.update(key, epoch, log.stored_start_offset(), |follower| follower.set_held(true));
             self.held.notify_one();
         }
+        // The previous fetcher's last append may still wait for its sync.
+        self.pause_until_synced(&mut fetcher, partition, epoch);
         drop(fetcher);
         if let FollowerStep::Truncate(offset) = step {
             self.truncate(local, partition, epoch, Cut::At(offset));

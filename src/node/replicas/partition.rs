@@ -242,11 +242,13 @@ impl Partition {
         // If the leader epoch has risen by more than one, another broker may have led in between. `Leader` must then
         // start the new epoch at the true end of the log. While syncs are pending it does not know that end, because it
         // learns of appended records only after their sync. So postpone the change until the syncs are done.
-        if self.syncs.are_pending() && epoch.0 - 1 > self.leader_epoch().0 {
+        // A follower waits for its syncs too, because a new `Leader` may commit all that the log has.
+        let was_follower = matches!(*role, Role::Follower { .. });
+        if self.syncs.are_pending() && (was_follower || epoch.0 - 1 > self.leader_epoch().0) {
             self.suspend();
             return Ok(());
         }
-        if epoch > self.leader_epoch() || matches!(*role, Role::Follower { .. }) {
+        if epoch > self.leader_epoch() || was_follower {
             // Start the epoch now, not with its first record, so that OffsetForLeaderEpoch can return where the
             // previous epoch ended.
             self.log().begin_epoch(epoch)?;

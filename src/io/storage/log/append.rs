@@ -151,6 +151,18 @@ impl Log {
         epoch: LeaderEpoch,
         now: Timestamp,
     ) -> Result<LogAppendInfo, AppendError> {
+        let appended = self.append_replicated(bytes, epoch, now)?;
+        self.sync_if_needed()?;
+        Ok(appended)
+    }
+
+    /// Does the work of [`Log::append_as_follower`], without the sync that `flush.messages` may demand.
+    fn append_replicated(
+        &self,
+        bytes: &[u8],
+        epoch: LeaderEpoch,
+        now: Timestamp,
+    ) -> Result<LogAppendInfo, AppendError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
         let (end, last_epoch) = (self.end_offset(), self.epoch_at(self.end_offset().plus(-1)));
@@ -166,12 +178,11 @@ impl Log {
         }
         let at = placed.last().map_or(0, |last| last.info.at + last.info.len);
         let slices = [IoSlice::new(bytes.get(..at).unwrap_or_default())];
-        let appended = self.write(&mut writer, &slices, &placed, None, Timestamp::NONE, now)?;
-        self.flush_if_many(writer)?;
-        Ok(appended)
+        self.write(&mut writer, &slices, &placed, None, Timestamp::NONE, now)
     }
 
-    /// Like [`Log::append_as_follower`], for batches from a log whose log start offset is `source_start`.
+    /// Like [`Log::append_as_follower`], for batches from a log whose log start offset is `source_start`. But the
+    /// caller must sync the log if it [needs that](Log::needs_sync).
     ///
     /// `source_start` may lie inside a batch. For example, this log ends at 105, the source starts at 105, and the
     /// source sends the whole batch with offsets 100 to 109. This log then discards its content and starts over with
@@ -187,7 +198,7 @@ impl Log {
         let has_nothing_to_keep = self.start_offset() == end || end <= source_start;
         let first = match Batch::first(bytes) {
             Ok(first) if has_nothing_to_keep && first.base_offset() < end && end <= first.last_offset() => first,
-            _ => return self.append_as_follower(bytes, epoch, now),
+            _ => return self.append_replicated(bytes, epoch, now),
         };
         let placed = place_replicated(&first, 0, Offset(0), epoch)?;
         let mut beginning = Beginning::within(&first, source_start, self.producers_below(placed.base));
@@ -195,12 +206,11 @@ impl Log {
             beginning = beginning.skipped();
         }
         self.reset(beginning, now)?;
-        self.sync_if_needed()?;
         let rest = &bytes[first.len()..];
         // Append the batches after the first one, and ignore any error but a disk error. If these batches have an
         // offset gap or one is invalid, the next fetch gets them again and handles the problem.
         if Batch::first(rest).is_ok_and(|next| next.base_offset() == first.next_offset())
-            && let Err(error @ AppendError::Storage(StorageError::Io(_))) = self.append_as_follower(rest, epoch, now)
+            && let Err(error @ AppendError::Storage(StorageError::Io(_))) = self.append_replicated(rest, epoch, now)
         {
             return Err(error);
         }

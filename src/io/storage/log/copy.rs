@@ -186,9 +186,10 @@ impl Log {
     fn append_copy(&self, bytes: &[u8], current_start: Offset, now: Timestamp) -> Result<CopyStep, CopyError> {
         let any_epoch = LeaderEpoch(i32::MAX);
         match self.append_fetched(bytes, current_start, any_epoch, now) {
-            Ok(_) => Ok(CopyStep::Copied(bytes.len() as u64)),
-            Err(AppendError::Storage(error)) => Err(CopyError::Future(error)),
-            Err(error) => Err(CopyError::Rejected(error)),
+            Ok(_) => self.sync_if_needed().map_err(CopyError::Future)?,
+            Err(AppendError::Storage(error)) => return Err(CopyError::Future(error)),
+            Err(error) => return Err(CopyError::Rejected(error)),
         }
+        Ok(CopyStep::Copied(bytes.len() as u64))
     }
 }

@@ -68,7 +68,7 @@ impl Log {
         Ok(has_unflushed)
     }
 
-    /// As [`Log::flush_sealed`], but syncs nothing if trims leave no sealed segment. The recovery point then stays below
+    /// As [`Log::flush_sealed`], but syncs no segment if trims leave no sealed one. The recovery point then stays below
     /// the log's only segment, which a recovery reads in any case.
     pub(crate) fn flush_sealed_unless_trimmed(&self) -> Result<(), StorageError> {
         let flushing = self.durability.begin_flush();
@@ -106,11 +106,7 @@ impl Log {
 
     /// Syncs all records if `flush.messages` demands it. Appends continue meanwhile.
     pub fn sync_if_needed(&self) -> Result<(), StorageError> {
-        self.flush_if_many(self.writer.lock())
-    }
-
-    /// Syncs if at least `flush.messages` records are unsynced.
-    pub(super) fn flush_if_many(&self, writer: MutexGuard<'_, Writer>) -> Result<(), StorageError> {
+        let writer = self.writer.lock();
         let end = self.end_offset();
         if !self.needs_sync(end) {
             return Ok(());

@@ -106,3 +106,18 @@ fn slow_syncs_of_many_logs_do_not_use_up_the_open_files() {
     let errors = Vec::from_iter(response.responses[0].partition_responses.iter().map(|it| it.error_code));
     assert_eq!(errors, [0; PARTITIONS as usize]);
 }
+
+#[test]
+fn a_follower_confirms_no_record_before_its_sync_and_goes_on_with_other_partitions() {
+    let lab = Lab::with(&[4], "log.dirs=/a");
+    lab.create("t", 1, &[1, 2], &SYNCED);
+    lab.create("other", 1, &[1, 2], &SYNCED);
+    assert_eq!([lab.write(1, "t", 0, -1), lab.write(1, "other", 0, -1)], [(0, 0); 2]);
+    lab.node(2).set_disk_faults(DiskFaults { under: Some("/a/t-0".into()), ..syncs_of_up_to(ENDLESS_MS) });
+    let unsynced = lab.send(1, 9, &produce("t", [0], -1, &batch(Default::default())));
+    lab.world.run_for(SECOND / 10);
+    let other = lab.send(1, 9, &produce("other", [0], -1, &batch(Default::default())));
+    lab.within(SECOND / 2, "the other partition commits", || error_of(&other) == Some(0));
+    assert_eq!(error_of(&unsynced), None);
+    assert_eq!(lab.leader_and_isr(1, "other"), (1, vec![1, 2]));
+}

@@ -72,6 +72,7 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
     while let Some(local) = local.upgrade() {
         // Clear any pending notification: the next request includes all partitions added so far.
         let _ = pin!(leader.changed.notified()).enable();
+        let awaits_syncs = leader.resume_synced(&local).await;
         let now = host::clock::uptime();
         let (request, wake) = {
             let mut fetcher = leader.fetcher.lock();
@@ -94,6 +95,9 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
         };
         let Some(request) = request else {
             leader.link.end_waiting();
+            if awaits_syncs {
+                continue;
+            }
             if wake.is_none() {
                 failing = None;
             }
@@ -104,7 +108,7 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
         // The first fetch after a connect or an interruption does not wait for records, so that it opens a fetch
         // session quickly. The session matters when a partition is added, which interrupts the waiting fetch. With a
         // session that is cheap, but without one the fetcher has to reconnect.
-        let is_short_poll = connection.is_none() || is_interrupted;
+        let is_short_poll = connection.is_none() || is_interrupted || awaits_syncs;
         leader.link.begin_waiting(now);
         let round_trip = async {
             if connection.is_none() {
@@ -321,6 +325,7 @@ impl LeaderFetcher {
                         let log = partition.log();
                         let (end, last_epoch) = (log.end_offset(), log.latest_epoch());
                         self.update(&partition, epoch, |it| it.appended(end, last_epoch, fetched.high_watermark));
+                        self.pause_until_synced(&mut self.fetcher.lock(), &partition, epoch);
                     }
                     (Err(error), _) => self.failed(local, &partition, epoch, &error),
                 }

@@ -1,5 +1,6 @@
 //! Changes to the log of a follower: append, truncate, and start over at a new offset.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use model::{LeaderEpoch, Offset, Timestamp};
@@ -35,10 +36,12 @@ pub enum FollowerError {
 impl Partition {
     /// Appends records from the leader of `epoch`, and adopts the leader's high watermark and log start offset.
     ///
+    /// If `flush.messages` demands a sync, it is only queued. The next fetch must wait until [`Partition::is_synced`].
+    ///
     /// # Errors
     /// The leader epoch has changed, the records are damaged or out of order, or the disk failed.
     pub fn append_as_follower(
-        &self,
+        self: &Arc<Self>,
         epoch: LeaderEpoch,
         fetched: &FetchedRecords<'_>,
         now: Timestamp,
@@ -57,7 +60,13 @@ impl Partition {
             if self.is_moving_to_one.load(Relaxed) && log.config().syncs_alone {
                 log.flush(log.end_offset())?;
             }
-            log.follow(fetched.log_start, fetched.high_watermark)?;
+            let mut high_watermark = fetched.high_watermark;
+            if !self.is_synced() {
+                self.request_sync();
+                // If a power cut took records below the stored high watermark, this replica would count as damaged.
+                high_watermark = high_watermark.min(log.recovery_point().max(log.high_watermark()));
+            }
+            log.follow(fetched.log_start, high_watermark)?;
             if log.high_watermark() > before {
                 self.consumer_fetches.on_new_records(&log);
             }

@@ -51,7 +51,9 @@ impl Partition {
             let uptime = host::clock::uptime();
             self.traffic.add_in(copied.bytes.len() as u64, uptime);
             self.last_use.note_write(uptime);
-            log.append_fetched(copied.bytes, log.start_offset(), LeaderEpoch(epoch.0 - 1), now)
+            let appended = log.append_fetched(copied.bytes, log.start_offset(), LeaderEpoch(epoch.0 - 1), now)?;
+            log.sync_if_needed()?;
+            Ok(appended)
         })
     }
 

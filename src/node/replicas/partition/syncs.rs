@@ -1,4 +1,4 @@
-//! The syncs that `flush.messages` demands of a leader.
+//! The syncs that `flush.messages` demands of a leader or a follower (for which see `fetchers/syncing.rs`).
 //!
 //! An append does not wait for its sync. Instead, a thread of the disk's queue syncs everything that has been appended,
 //! and only then reports these records to the leader state. So the high watermark never passes a record that still
@@ -10,18 +10,20 @@ use std::sync::{Arc, OnceLock, Weak};
 use model::ErrorCode;
 use storage::log::StorageError;
 use storage::sync_queue::{Line, Next, QueuedSync};
+use tokio::sync::Notify;
 
 use super::{Partition, Role};
 
 /// The state of a partition's syncs.
 #[derive(Default)]
 pub(super) struct Syncs {
-    /// True while a sync is queued or running. The replica cannot change to the follower's role during that time. If
-    /// the metadata demands that change, the replica is suspended until the sync ends.
+    /// True while a sync is queued or running. The replica cannot begin to follow or to lead during that time. If the
+    /// metadata demands such a change, the replica is suspended until the sync ends.
     are_pending: AtomicBool,
     /// The error for the appends that wait for a sync. It is never cleared, because a log whose sync has failed is
     /// offline or closed for good.
     failure: OnceLock<ErrorCode>,
+    ended: Notify,
 }
 
 impl Syncs {
@@ -47,6 +49,7 @@ impl Syncs {
     /// whether they need another sync.
     fn end(&self) {
         self.are_pending.swap(false, SeqCst);
+        self.ended.notify_waiters();
     }
 }
 
@@ -82,7 +85,32 @@ impl QueuedSync for DemandedSync {
 }
 
 impl Partition {
-    /// Makes sure that the log gets synced up to its current end. The caller must hold the role.
+    /// Returns true if `flush.messages` demands no sync of the log.
+    pub fn is_synced(&self) -> bool {
+        let log = self.log.load();
+        !log.needs_sync(log.end_offset())
+    }
+
+    /// Waits until the sync that is queued or running has ended, if there is one.
+    pub(crate) async fn sync_ended(&self) {
+        let ended = self.syncs.ended.notified();
+        if self.syncs.are_pending() {
+            ended.await;
+        }
+    }
+
+    /// Makes sure that a follower's log gets synced. Returns false if it never will, because a sync has failed. Does
+    /// not block.
+    pub(crate) fn keep_syncing(self: &Arc<Self>) -> bool {
+        if self.syncs.failure().is_some() {
+            return false;
+        }
+        self.request_sync();
+        true
+    }
+
+    /// Makes sure that the log gets synced up to its current end. After an append, call this while the role is
+    /// still held, so that no change of the role misses the sync.
     pub(super) fn request_sync(self: &Arc<Self>) {
         if self.syncs.begin() {
             let sync = DemandedSync(Arc::downgrade(self));

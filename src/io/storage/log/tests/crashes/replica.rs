@@ -163,6 +163,7 @@ impl Replica {
     pub(super) fn fetch(&self, end: i64) {
         let bytes = History::Leader.bytes(self.log.end_offset().0..end);
         self.log.append_fetched(&bytes, self.log.start_offset(), LEADER_EPOCH, NOW).unwrap();
+        self.log.sync_if_needed().unwrap();
         self.log.set_high_watermark(Offset(end));
     }
 
