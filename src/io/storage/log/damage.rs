@@ -65,6 +65,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::SeqCst};
 use host::sync::Mutex;
 use model::{Offset, Timestamp};
 
+pub(super) use aside::Holding;
 pub use aside::SetAside;
 pub use check::{Check, CheckStep, CheckedBatch, Source};
 pub use filling::Filling;

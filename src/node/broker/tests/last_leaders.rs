@@ -65,3 +65,25 @@ fn a_leader_that_comes_too_late_sets_its_records_aside_and_says_so() {
         assert_eq!(lab.troubles(1, Trouble::LostAcks), ["t-0"]);
     }
 }
+
+#[test]
+fn a_replica_that_has_set_all_its_uncommitted_records_aside_can_be_elected() {
+    let lab = Lab::start();
+    lab.create("t", 1, &[1, 2, 3], &[("min.insync.replicas", "2")]);
+    lab.stop(3);
+    lab.stop(2);
+    assert_eq!(lab.write(1, "t", 0, 1), (0, 0));
+    lab.stop(1);
+    lab.restart(2);
+    lab.restart(3);
+    lab.world.run_for(40 * SECOND);
+    lab.restart(1);
+    lab.within(10 * SECOND, "all are in sync", || lab.leader_and_isr(2, "t") == (2, vec![1, 2, 3]));
+    assert_eq!(batches_set_aside(&lab), 1);
+
+    [3, 1, 2].into_iter().for_each(|id| lab.stop(id));
+    lab.restart(1);
+    lab.restart(3);
+    lab.world.run_for(40 * SECOND);
+    assert_eq!(lab.leader_and_isr(1, "t"), (1, vec![1, 3]));
+}

@@ -76,16 +76,14 @@ fn kind_of(partition: &Partition) -> LogKind {
 }
 
 /// Counts the offsets that a truncation has dropped, for the metrics. Also warns in `ottla cluster health` if any of them
-/// are among the offsets that this broker had `acknowledged` with acks=1 or acks=0. The log has set those records aside.
-pub(super) fn count(local: &LocalReplicas, partition: &Partition, end_before: Offset, acknowledged: Range<Offset>) {
+/// lie in `at_risk`, which ends where this broker's acknowledgements with acks=1 or acks=0 ended.
+pub(super) fn count(local: &LocalReplicas, partition: &Partition, end_before: Offset, at_risk: Range<Offset>) {
     let log = partition.log();
     local.metrics.truncated_offsets.add(u64::try_from(end_before.0 - log.end_offset().0).unwrap_or(0));
-    let lost = acknowledged.start.max(log.end_offset())..acknowledged.end;
+    let lost = at_risk.start.max(log.end_offset())..at_risk.end;
     if lost.is_empty() {
         return;
     }
-    // The new `*.aside` files must not make the next start believe that the log has lost committed records.
-    local.logs.note_repaired(&partition.id);
     let first = lost.start;
     let last = lost.end.plus(-1);
     tracing::warn!(partition = %partition.id, %first, %last, "dropped records with acks=1 or acks=0 that the next leader lacks");
@@ -93,6 +91,6 @@ pub(super) fn count(local: &LocalReplicas, partition: &Partition, end_before: Of
         1 => format!("1 offset, from {first} to {last}"),
         count => format!("{count} offsets, from {first} to {last}"),
     };
-    let cause = format!("{offsets}, set aside in {}", log.dir().join("*.aside").display());
+    let cause = format!("{offsets}, kept in {} if there was room", log.dir().join("*.aside").display());
     Trouble::LostAcks.recurs(&partition.id, cause, HALF_OF_WARNING);
 }

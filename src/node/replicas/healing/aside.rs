@@ -60,7 +60,7 @@ impl Healing {
         let mut files = Vec::new();
         for partition in self.replicas_in(dir) {
             let log = partition.log();
-            for file in log.repair().files_set_aside() {
+            for file in log.repair().all_files_set_aside() {
                 files.push(Kept { file, log: log.clone(), is_needed: log.repair().has_damage() });
             }
         }

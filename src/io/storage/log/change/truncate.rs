@@ -8,6 +8,7 @@ use replication::head::{Beginning, Origin};
 use replication::producers::Producers;
 
 use super::reset;
+use crate::log::damage::Holding;
 use crate::log::producer_replay::{advance, end_compacted_transactions};
 use crate::log::segment::{Segment, Tail};
 use crate::log::view::{self, LogEnd};
@@ -81,12 +82,16 @@ fn prepare(log: &Log, writer: &mut Writer, offset: Offset, now: Timestamp) -> io
     let (segment, next_base) = log.view.segment_with(offset);
     let segment_end = next_base.unwrap_or(log.end_offset());
     log.check_cut(&segment, segment_end, offset).map_err(|error| log.repair().blame(&segment, error))?;
-    if offset.max(log.start_offset()) < log.high_watermark().max(log.acknowledged_end()) {
-        if let Some(first) = segment.find(&*segment.file()?, offset, segment.size())? {
-            log.damage.copy_aside(&log.partition_dir, &segment, first.position..segment.size(), now)?;
-        }
-        for later in log.view.segments_from(offset).iter().skip(1) {
-            log.damage.set_aside(&log.partition_dir, later, now)?;
+    let first_removed = offset.max(log.start_offset());
+    if first_removed < log.high_watermark() {
+        set_aside_from(log, &segment, offset, Holding::Committed, now)?;
+    } else if first_removed < log.acknowledged_end() {
+        match set_aside_from(log, &segment, offset, Holding::Uncommitted, now) {
+            // These records are not worth keeping the replica out of the ISR.
+            Err(error) if host::fs::is_out_of_space(&error) => {
+                tracing::warn!(dir = %log.dir().display(), %error, "no room to set uncommitted records aside");
+            }
+            result => result?,
         }
     }
     // If `offset` lies in a hole (a range of offsets lost to damage), keep the part of the hole below `offset`.
@@ -94,6 +99,17 @@ fn prepare(log: &Log, writer: &mut Writer, offset: Offset, now: Timestamp) -> io
     // replicas would drop the records that it lacks.
     if segment.missing_from().is_some_and(|from| from < offset) {
         log.repair().split_hole(writer, offset, now)?;
+    }
+    Ok(())
+}
+
+/// Keeps the records from `offset` on, which begin in `segment`, in `*.aside` files.
+fn set_aside_from(log: &Log, segment: &Segment, offset: Offset, holding: Holding, now: Timestamp) -> io::Result<()> {
+    if let Some(first) = segment.find(&*segment.file()?, offset, segment.size())? {
+        log.damage.copy_aside(&log.partition_dir, segment, first.position..segment.size(), holding, now)?;
+    }
+    for later in log.view.segments_from(offset).iter().skip(1) {
+        log.damage.set_aside(&log.partition_dir, later, holding, now)?;
     }
     Ok(())
 }

@@ -4,6 +4,9 @@
 //! It keeps that name for as long as the log has holes (ranges of lost offsets), so that [`super::salvage`] can try to
 //! read the file again. `END` is the segment's end offset. The name records that offset because the log forgets it as
 //! the holes are filled.
+//!
+//! A file with only uncommitted records is named `BASE.log.TIME.uncommitted.aside`. Unlike the others, it is no sign that
+//! the replica has lost anything that an election depends on.
 
 use std::io;
 use std::ops::Range;
@@ -23,6 +26,26 @@ use crate::space::Work;
 const SUFFIX: &str = ".aside";
 const UNREADABLE: &str = ".unreadable";
 const UPTO: &str = ".upto-";
+const UNCOMMITTED: &str = ".uncommitted";
+
+/// What a file that is set aside holds.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::log) enum Holding {
+    /// Records that may be committed.
+    Committed,
+    /// Only records above the high watermark.
+    Uncommitted,
+}
+
+impl Holding {
+    /// Returns the part of the file's name between the time and the suffix.
+    fn label(self) -> &'static str {
+        match self {
+            Self::Committed => "",
+            Self::Uncommitted => UNCOMMITTED,
+        }
+    }
+}
 
 /// A file in a partition's directory that is no part of its log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,7 +61,7 @@ pub struct SetAside {
 impl SetAside {
     pub(super) fn of(entry: &DirEntryInfo) -> Option<Self> {
         let middle = files::parse(&entry.name)?.1.strip_prefix("log.")?.strip_suffix(SUFFIX)?;
-        let middle = middle.trim_end_matches(UNREADABLE);
+        let middle = middle.trim_end_matches(UNREADABLE).trim_end_matches(UNCOMMITTED);
         let since = middle.split_once(UPTO).map_or(middle, |(time, _)| time).parse().ok()?;
         Some(Self { since: Timestamp(since), name: entry.name.clone(), size: entry.len })
     }
@@ -48,6 +71,10 @@ impl SetAside {
         self.name.contains(UNREADABLE)
     }
 
+    pub(super) fn may_have_committed(&self) -> bool {
+        !self.name.contains(UNCOMMITTED)
+    }
+
     /// Returns the segment's end offset, if the file name includes it.
     pub(super) fn end(&self) -> Option<Offset> {
         let (_, rest) = self.name.split_once(UPTO)?;
@@ -55,10 +82,9 @@ impl SetAside {
         end.parse().ok().map(Offset)
     }
 
-    fn new(dir: &PartitionDir, segment: &Segment, end: Option<Offset>, size: u64, mut since: Timestamp) -> Self {
-        let end = end.map(|end| format!("{UPTO}{end}")).unwrap_or_default();
+    fn new(dir: &PartitionDir, segment: &Segment, label: &str, size: u64, mut since: Timestamp) -> Self {
         loop {
-            let name = format!("{}.{}{end}{SUFFIX}", files::name(segment.base, LOG), since.0);
+            let name = format!("{}.{}{label}{SUFFIX}", files::name(segment.base, LOG), since.0);
             if !host::fs::exists(dir.path(&name)) && !host::fs::exists(dir.path(&as_unreadable(&name))) {
                 return Self { since, name, size };
             }
@@ -83,7 +109,7 @@ impl Damage {
         if survey.has_unreadable_bytes() {
             return self.set_unreadable_aside(dir, &survey.segment, end, now);
         }
-        self.set_aside(dir, &survey.segment, now)
+        self.set_aside(dir, &survey.segment, Holding::Committed, now)
     }
 
     /// Keeps the `.log` file of a segment with unreadable bytes. This needs a hard link, because a copy would lack
@@ -96,7 +122,8 @@ impl Damage {
         now: Timestamp,
     ) -> io::Result<()> {
         use io::ErrorKind::{NotFound, PermissionDenied, Unsupported};
-        let mut aside = SetAside::new(dir, segment, end, segment.size(), now);
+        let label = end.map(|end| format!("{UPTO}{end}")).unwrap_or_default();
+        let mut aside = SetAside::new(dir, segment, &label, segment.size(), now);
         aside.name = as_unreadable(&aside.name);
         match host::fs::hard_link(segment.path(LOG), dir.path(&aside.name)) {
             Ok(()) => self.note(dir, aside),
@@ -108,10 +135,16 @@ impl Damage {
     }
 
     /// Keeps the `.log` file of a segment that is about to be deleted.
-    pub(in crate::log) fn set_aside(&self, dir: &PartitionDir, segment: &Segment, now: Timestamp) -> io::Result<()> {
-        let aside = SetAside::new(dir, segment, None, segment.size(), now);
+    pub(in crate::log) fn set_aside(
+        &self,
+        dir: &PartitionDir,
+        segment: &Segment,
+        holding: Holding,
+        now: Timestamp,
+    ) -> io::Result<()> {
+        let aside = SetAside::new(dir, segment, holding.label(), segment.size(), now);
         if aside.size == 0 || host::fs::hard_link(segment.path(LOG), dir.path(&aside.name)).is_err() {
-            return self.copy_aside(dir, segment, 0..aside.size, now);
+            return self.copy_aside(dir, segment, 0..aside.size, holding, now);
         }
         self.note(dir, aside)
     }
@@ -123,13 +156,14 @@ impl Damage {
         dir: &PartitionDir,
         segment: &Segment,
         bytes: Range<u64>,
+        holding: Holding,
         now: Timestamp,
     ) -> io::Result<()> {
         let Some(from) = unless_corrupt(segment.file_uncached())? else { return Ok(()) };
         // A preallocated file is longer than its data. Do not copy the part that was never written.
         let written = from.data_end().unwrap_or(u64::MAX).max(segment.size());
         let end = bytes.end.min(from.len()?).min(written);
-        let aside = SetAside::new(dir, segment, None, end.saturating_sub(bytes.start), now);
+        let aside = SetAside::new(dir, segment, holding.label(), end.saturating_sub(bytes.start), now);
         if aside.size == 0 {
             return Ok(());
         }
@@ -172,8 +206,15 @@ impl Repair<'_> {
         self.log.damage.was_cut_at_load.load(std::sync::atomic::Ordering::SeqCst)
     }
 
-    /// Returns the files that were set aside.
+    /// Returns the files that were set aside, and may have committed records.
     pub fn files_set_aside(&self) -> Vec<SetAside> {
+        let mut files = self.all_files_set_aside();
+        files.retain(SetAside::may_have_committed);
+        files
+    }
+
+    /// Returns the files that were set aside, also those with only uncommitted records.
+    pub fn all_files_set_aside(&self) -> Vec<SetAside> {
         self.log.damage.set_aside.lock().clone()
     }
 
@@ -206,7 +247,7 @@ impl Repair<'_> {
         Ok(())
     }
 
-    /// Removes one of [`Repair::files_set_aside`]. Blocks on the disk.
+    /// Removes one of [`Repair::all_files_set_aside`]. Blocks on the disk.
     pub fn remove_set_aside(&self, file: &SetAside) -> Result<(), StorageError> {
         self.log.partition_dir.open(&file.name, |path| files::remove_if_there(&path))?;
         self.log.damage.set_aside.lock().retain(|kept| kept != file);

@@ -43,7 +43,7 @@ impl Damage {
         // `*.aside` files are a sign of an earlier repair. Producer snapshots that were written while records were
         // missing are incomplete, and only the gap file says whether there are any. If that file is gone, assume that
         // there are.
-        let may_have_lost_invalidation = !gaps.is_stored && !set_aside.is_empty();
+        let may_have_lost_invalidation = !gaps.is_stored && set_aside.iter().any(SetAside::may_have_committed);
         let may_have_replayed_holes = found.iter().any(|entry| entry.name == REPLAYED_HOLES)
             || may_have_lost_invalidation
             || set_aside.iter().any(SetAside::was_unreadable);

@@ -10,6 +10,7 @@ use super::Opening;
 use super::plan::Step;
 use super::start::BeforeSegments;
 use crate::checkpoints::Limit;
+use crate::log::damage::Holding;
 use crate::log::damage::rewrite::Rewrite;
 use crate::log::segment::Segment;
 use crate::log::{files, swap};
@@ -34,7 +35,7 @@ impl Opening<'_> {
                 self.log.damage.was_cut_at_load.store(true, SeqCst);
                 let segment = self.log.segments.remove(self.index_of(base));
                 if base < self.options.high_watermark {
-                    self.log.damage.set_aside(self.dir, &segment, self.now)?;
+                    self.log.damage.set_aside(self.dir, &segment, Holding::Committed, self.now)?;
                 }
                 self.delete_segment(&segment)?;
             }
@@ -52,7 +53,13 @@ impl Opening<'_> {
                 self.log.damage.was_cut_at_load.store(true, SeqCst);
                 let segment = self.segment(base);
                 if segment.scan_tail()?.next_offset < self.options.high_watermark {
-                    self.log.damage.copy_aside(self.dir, &segment, segment.size()..u64::MAX, self.now)?;
+                    self.log.damage.copy_aside(
+                        self.dir,
+                        &segment,
+                        segment.size()..u64::MAX,
+                        Holding::Committed,
+                        self.now,
+                    )?;
                 }
                 segment.truncate_file()?;
             }
