@@ -43,7 +43,10 @@ impl Decision<'_> {
 
     /// Returns the tagged fields for a record after which the state reaches up to `end`.
     pub(crate) fn tags_for(&self, key: &SharePartitionKey, end: Offset) -> Tags {
-        tags_of(self.logs.unsynced_epoch(key.topic_id, key.partition, end))
+        // The log may be offline, or on another node. If the state ends where it did, its stored epoch still holds.
+        let unchanged = self.state.partitions.get(key).filter(|it| end_of(it.start_offset, &it.batches) == end);
+        let stored = unchanged.and_then(|it| it.unsynced_epoch);
+        tags_of(self.logs.unsynced_epoch(key.topic_id, key.partition, end).or(stored))
     }
 }
 
