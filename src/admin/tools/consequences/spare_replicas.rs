@@ -68,6 +68,11 @@ impl SpareReplicas {
                 found.lost.push(resource.name);
             }
         }
+        for (named, _) in minimums.iter().filter(|(it, _)| it.kind == ResourceType::Topic) {
+            if !visible.iter().any(|topic| leaders::name(topic).as_str() == named.name) {
+                found.gap = Some(format!("{named} does not exist, or this login may not describe it"));
+            }
+        }
         if new_default.is_some() {
             match all_topics(&mut cluster).await.map(|all| all.len().saturating_sub(visible.len())) {
                 Ok(0) => {}

@@ -42,8 +42,8 @@ impl Wait {
     fn message(&self) -> String {
         match self {
             Self::LastLeader(id) => format!(
-                "no leader, because the last leader, broker {id}, may be the only one with some acks=1 records; an \
-                 eligible replica is elected {} seconds after its own start",
+                "no leader, because the last leader, broker {id}, may be the only one with some acks=1 records; the \
+                 controller waits up to {} seconds for it, and then elects an eligible replica",
                 model::LAST_LEADER_WAIT_MS / 1000
             ),
             Self::Election => "no leader until the active controller elects an eligible replica".to_owned(),
@@ -103,6 +103,9 @@ impl Context<'_> {
                  any missing log directory; `{preview}` previews an unclean election; if you cannot wait, `{elect}` \
                  elects the most complete replica, and loses the acknowledged records that it lacks"
             ));
+        } else if !running.is_empty() {
+            let elect = (self.command)(&format!("partition elect --unclean --topic {}", first.topic));
+            steps.push(format!("to stop waiting, run `{elect}`"));
         }
         steps.join("; ")
     }
@@ -246,7 +249,7 @@ topic orders: partition 1: under-replicated; start broker 3
         let text = text(&partitions, "2");
         let [last_leader, eligible, failed_disk] = Vec::from_iter(text.lines())[..] else { panic!("{text}") };
         assert!(last_leader.contains("partitions 0,2: no leader, because the last leader, broker 2,"), "{text}");
-        assert!(last_leader.contains("30 seconds") && !last_leader.contains("unclean"), "{text}");
+        assert!(last_leader.contains("30 seconds") && !last_leader.contains("no replica that is known"), "{text}");
         assert!(eligible.contains("until an eligible replica is back, on broker 2 or 3"), "{text}");
         assert!(failed_disk.contains("partition 3: no leader;") && failed_disk.contains("log directory"), "{text}");
     }
