@@ -81,7 +81,7 @@ async fn write(client: &mut Client, node: i32, number: u64) {
     client.ask(node, 12, &request).await;
 }
 
-/// Reads from the committed offset on, and commits. Returns `None` at the first failure. So all three requests use one
+/// Reads from the committed offset on, and commits. Returns `None` at the first failure. So all the requests use one
 /// connection, and no offset from before a crash is committed after it.
 async fn resume(client: &mut Client, node: i32, progress: &mut Progress) -> Option<()> {
     let position = committed_offset(client, node).await?.max(0);
@@ -90,23 +90,16 @@ async fn resume(client: &mut Client, node: i32, progress: &mut Progress) -> Opti
     }
     progress.committed = position;
 
-    let partition =
-        FetchPartition::default().with_fetch_offset((position - 1).max(0)).with_partition_max_bytes(1 << 20);
-    let topic = FetchTopic::default().with_topic(topic_name(UNSYNCED_TOPIC)).with_partitions(vec![partition]);
-    let request = FetchRequest::default().with_topics(vec![topic]);
-    let fetched = client.ask(node, 12, &request).await?.responses.pop()?.partitions.pop()?;
-    let mut next = position;
-    for batch in Batches::new(&fetched.records?).map_while(Result::ok) {
-        let is_unread = progress.read.insert(batch.crc());
-        if is_unread && batch.base_offset().0 < position {
+    if position > 0 {
+        let (checksum, _) = *fetch(client, node, position - 1).await?.first()?;
+        if !progress.read.contains(&checksum) {
             let evidence = format!("{GROUP} resumes at {position}, and has not read the record below that offset");
             client.violate("a group skips a record", evidence);
         }
-        next = batch.next_offset().0;
     }
-    if next <= position {
-        return None;
-    }
+    let batches = fetch(client, node, position).await?;
+    progress.read.extend(batches.iter().map(|(checksum, _)| checksum));
+    let (_, next) = *batches.last()?;
 
     let partition = OffsetCommitRequestPartition::default().with_committed_offset(next);
     let topic =
@@ -119,6 +112,16 @@ async fn resume(client: &mut Client, node: i32, progress: &mut Progress) -> Opti
     client.tell(format_args!("commits {next} in {GROUP}"));
     progress.committed = next;
     Some(())
+}
+
+/// Returns the checksum and the end offset of some batches from `offset` on.
+async fn fetch(client: &mut Client, node: i32, offset: i64) -> Option<Vec<(u32, i64)>> {
+    let partition = FetchPartition::default().with_fetch_offset(offset).with_partition_max_bytes(1 << 20);
+    let topic = FetchTopic::default().with_topic(topic_name(UNSYNCED_TOPIC)).with_partitions(vec![partition]);
+    let request = FetchRequest::default().with_topics(vec![topic]);
+    let records = client.ask(node, 12, &request).await?.responses.pop()?.partitions.pop()?.records?;
+    let batches = Batches::new(&records).map_while(Result::ok);
+    Some(batches.map(|batch| (batch.crc(), batch.next_offset().0)).collect())
 }
 
 async fn committed_offset(client: &mut Client, node: i32) -> Option<i64> {
