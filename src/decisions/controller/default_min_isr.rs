@@ -13,7 +13,7 @@
 //! founded is therefore fixed, and keeps its minimum: a higher one could stop its producers.
 //!
 //! The automatic minimum is 2. That would stop the writes to a topic with two replicas whenever one of its brokers is
-//! down. So such a topic gets its own minimum of 1, for as long as it has two replicas and the cluster's minimum is
+//! down. So such a topic gets its own minimum of 1, for as long as it needs that and the cluster's minimum is
 //! automatic. A value that a client has set on the topic is never touched.
 //!
 //! A topic with one replica gets that minimum too. It makes no difference to brokers, which cap the minimum at the

@@ -20,8 +20,8 @@ use crate::partition_change::{Election, PartitionChange, is_replica_online};
 use crate::recovery::compares_logs;
 use crate::sessions::{BrokerSessions, Elapsed};
 
-/// Returns the last leader, if no other eligible replica may be elected cleanly in its place. The ISR must be empty,
-/// and `elr` lists the eligible leader replicas.
+/// Returns the last leader if the partition should wait for it. The ISR must be empty, and `elr` lists the eligible
+/// leader replicas.
 pub(crate) fn awaited<'a>(
     image: &Image,
     sessions: Option<&BrokerSessions>,
@@ -67,7 +67,7 @@ impl Controller {
         let mut notice = format!("an eligible replica of {name}-{index} is elected");
         if let Some(last) = awaited(image, Some(&self.sessions), (topic.id, partition), &partition.elr) {
             let first_reported = self.reports.memories.pending_election((topic.id, index), partition, now).since;
-            // A replica that has restarted since then has not been running all the time.
+            // Begin the wait again if the eligible replica has restarted, because the last leader may be starting too.
             let first_started = eligible.iter().filter_map(|id| self.sessions.unfenced_at(*id)).min()?;
             if now - first_reported.max(first_started) < self.last_leader_wait_ms {
                 return None;

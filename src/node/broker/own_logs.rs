@@ -11,8 +11,8 @@ use replication::validate::Writers;
 pub struct BrokerLogs(pub Arc<ReplicaManager>);
 
 impl BrokerLogs {
-    /// Returns true if the metadata lists no other replica. Such a log is the partition even while it has no leader, as
-    /// during a start: its next leader epoch will begin where it ends now.
+    /// Returns true if the metadata lists no other replica. No other broker can then have further records, even while
+    /// the partition has no leader, as during a start. Its next leader epoch will begin where this log ends now.
     fn is_only_replica(&self, replica: &Partition) -> bool {
         let metadata = &self.0.metadata;
         let published = metadata.published();

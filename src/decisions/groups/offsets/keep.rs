@@ -30,7 +30,7 @@ const YEAR_MS: i64 = 365 * 24 * 60 * 60 * 1_000;
 /// The most memory for overdue offsets in one partition of the offsets topic. It suffices for about 1,800 small groups,
 /// or 20,000 offsets.
 const MAX_BUDGET_BYTES: usize = 4 << 20;
-/// A partition that holds far more than its share of the memory shrinks by this many shares in each check. Until their
+/// A partition that holds far more than its budget shrinks by this many times that budget in each check. Until their
 /// tombstones are committed, deleted offsets take more than twice their memory. So a broker whose limit has just been
 /// lowered would run out of memory if it deleted them all at once.
 const SHARES_PER_CHECK: usize = 8;
