@@ -60,13 +60,10 @@ impl Partition {
             if self.is_moving_to_one.load(Relaxed) && log.config().syncs_alone {
                 log.flush(log.end_offset())?;
             }
-            let mut high_watermark = fetched.high_watermark;
             if !self.is_synced() {
                 self.request_sync();
-                // If a power cut took records below the stored high watermark, this replica would count as damaged.
-                high_watermark = high_watermark.min(log.recovery_point().max(log.high_watermark()));
             }
-            log.follow(fetched.log_start, high_watermark)?;
+            log.follow(fetched.log_start, fetched.high_watermark)?;
             if log.high_watermark() > before {
                 self.consumer_fetches.on_new_records(&log);
             }
