@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use host::sync::Mutex;
 use model::{Offset, TopicPartition};
 
-use super::{ALL, CheckpointError, LOG_START, Offsets, RECOVERY_POINT};
+use super::{ALL, CLEANED, CheckpointError, LOG_START, Offsets, RECOVERY_POINT};
 
 /// The checkpoints of a log directory.
 #[derive(Debug)]
@@ -91,11 +91,7 @@ impl DirCheckpoints {
         if stored.get(at) == Some(&offset) {
             return Ok(());
         }
-        let mut offsets = stored.clone();
-        offsets.insert(at.clone(), offset);
-        super::replace(&self.dir, RECOVERY_POINT, &offsets)?;
-        *stored = offsets;
-        Ok(())
+        self.replace_entry(RECOVERY_POINT, stored, at, offset)
     }
 
     /// Writes the log start offset of one log, unless the file already has an offset that is at least as high.
@@ -105,9 +101,24 @@ impl DirCheckpoints {
         if stored.get(at) >= Some(&start) {
             return Ok(());
         }
+        self.replace_entry(LOG_START, stored, at, start)
+    }
+
+    /// Writes the cleaner checkpoint of one log, if the file has a higher one.
+    pub fn lower_cleaned(&self, at: &TopicPartition, offset: Offset) -> io::Result<()> {
+        let mut on_disk = self.on_disk.lock();
+        let stored = on_disk.entry(CLEANED).or_default();
+        if stored.get(at).is_none_or(|cleaned| *cleaned <= offset) {
+            return Ok(());
+        }
+        self.replace_entry(CLEANED, stored, at, offset)
+    }
+
+    /// Rewrites the file `name`, which has the offsets `stored`, with a new offset for one log.
+    fn replace_entry(&self, name: &str, stored: &mut Offsets, at: &TopicPartition, offset: Offset) -> io::Result<()> {
         let mut offsets = stored.clone();
-        offsets.insert(at.clone(), start);
-        super::replace(&self.dir, LOG_START, &offsets)?;
+        offsets.insert(at.clone(), offset);
+        super::replace(&self.dir, name, &offsets)?;
         *stored = offsets;
         Ok(())
     }

@@ -90,6 +90,14 @@ impl Durability {
         }
     }
 
+    /// Lowers the cleaner checkpoint on disk to at most `offset`.
+    pub(super) fn lower_cleaner_checkpoint(&self, offset: Offset) -> io::Result<()> {
+        match &*self.checkpoints.read() {
+            Some((checkpoints, partition)) => checkpoints.lower_cleaned(partition, offset),
+            None => Ok(()),
+        }
+    }
+
     /// Lowers the checkpoints on disk to at most `end`, which lies in the segment at `base` (`LogManager.truncateTo`).
     /// Must run before the segments are truncated. Otherwise new records could land below the old recovery point, and
     /// recovery would not check them after a power cut.

@@ -169,8 +169,10 @@ impl Filling {
         }
         log.secure_sealed()?;
         self.correct_epochs()?;
-        // The batches come from a replica that may have compacted less, so compact again from here.
+        // The batches come from a replica that may have compacted less, so compact again from here. Store that
+        // before the swap. After a crash, the cleaner could otherwise remove a tombstone and keep the record before it.
         log.compaction().lower_checkpoint(self.empty.base);
+        log.durability.lower_cleaner_checkpoint(self.empty.base)?;
         self.invalidate_later_state()?;
         self.output.swap_in(&log, vec![self.empty.clone()], &new, self.no_cleaning.generation)?;
         log.repair().note_repair();

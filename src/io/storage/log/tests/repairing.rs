@@ -14,7 +14,7 @@ use replication::producers::Producers;
 use replication::repair::Wanted;
 
 use super::kit::*;
-use crate::checkpoints::DirCheckpoints;
+use crate::checkpoints::{self, CLEANED, DirCheckpoints};
 use crate::log::{
     Beginning, Check, CheckStep, CleanError, Filling, Log, LogConfig, Mending, MendingStep, OpenOptions, Source,
 };
@@ -173,6 +173,28 @@ fn assert_heals_each_byte(restart: Restart, base: i64, suffix: &str) {
     for bit in (0..size).step_by(step).map(|byte| byte * 8 + dice.next_u64() % 8) {
         assert_heals(restart, &format!("bit {bit} of {path:?}"), || flip(&path, bit));
     }
+}
+
+#[test]
+fn a_crash_after_a_repair_cannot_leave_the_new_batches_below_the_cleaner_checkpoint() {
+    in_memory(|| {
+        let (good, log) = (filled("/good"), filled("/bad"));
+        let at = TopicPartition::new("/bad", 0);
+        let stored = Arc::new(DirCheckpoints::new("/".into()));
+        stored.write(CLEANED, |_| [(at.clone(), Offset(14))].into()).unwrap();
+        let options = OpenOptions {
+            checkpoints: Some((stored, at.clone())),
+            recovery_point: END,
+            high_watermark: END,
+            cleaner_checkpoint: Some(Offset(14)),
+            ..OpenOptions::new("/bad", LogConfig::clone(&log.config()))
+        };
+        let log = Arc::new(Log::open(options, NOW).unwrap());
+        // The first record of the segment with the offsets 7 to 13.
+        flip(&file(7, "log"), 8 * 65);
+        heal(&log, &good).unwrap();
+        assert_eq!(checkpoints::read("/".as_ref(), CLEANED).unwrap()[&at], Offset(7));
+    });
 }
 
 #[test]
