@@ -10,7 +10,7 @@ use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use kafka_protocol::messages::{
     BrokerId, DescribeClusterResponse, DescribeConfigsResponse, DescribeLogDirsResponse, DescribeQuorumResponse,
-    ListPartitionReassignmentsResponse,
+    DescribeTopicPartitionsResponse, ListPartitionReassignmentsResponse,
 };
 use model::ErrorCode;
 use wire::ApiKey;
@@ -34,6 +34,7 @@ async fn a_cluster_is_described_while_its_quorum_is_down() {
             }
             ApiKey::DescribeCluster => encode(&DescribeClusterResponse::default(), version),
             ApiKey::DescribeConfigs => encode(&topic_configs(ErrorCode::None), version),
+            ApiKey::DescribeTopicPartitions => encode(&DescribeTopicPartitionsResponse::default(), version),
             key => panic!("unexpected request {key:?}"),
         }
     };
@@ -76,6 +77,7 @@ fn with_dead_broker(key: ApiKey, version: i16) -> Vec<u8> {
         ApiKey::DescribeQuorum => encode(&DescribeQuorumResponse::default().with_error_code(code), version),
         ApiKey::DescribeCluster => encode(&DescribeClusterResponse::default().with_brokers(vec![broker]), version),
         ApiKey::DescribeConfigs => encode(&topic_configs(ErrorCode::None), version),
+        ApiKey::DescribeTopicPartitions => encode(&DescribeTopicPartitionsResponse::default(), version),
         key => panic!("unexpected request {key:?}"),
     }
 }
