@@ -97,7 +97,8 @@ impl Offsets {
 
     /// Returns the offsets that open transactions contain for a group's partition.
     fn pending_offsets(&self, key: &OffsetCommitKey) -> impl Iterator<Item = &CommittedOffset> {
-        let (group, topic) = (key.group.as_str(), &*key.topic);
+        let group = key.group.as_str();
+        let topic = &*key.topic;
         let partitions = self.open_transactions.get(group).and_then(|topics| topics.get(topic));
         let producers = partitions.and_then(|partitions| partitions.get(&key.partition));
         let pending_of = move |producer| self.pending.get(producer)?.get(group)?.get(topic)?.get(&key.partition);

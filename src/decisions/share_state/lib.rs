@@ -91,7 +91,8 @@ impl Machine for ShareStates {
 
     fn decide(&mut self, state: &State, at: EventContext, event: Event) -> Outcome<Self> {
         let mut lowered_state;
-        let (settings, logs) = (self.settings, &*self.logs);
+        let settings = self.settings;
+        let logs = &*self.logs;
         let mut decision = Decision { settings, logs, state, at, records: vec![], lowered: vec![] };
         let (mut effects, mut scope) = (vec![], Scope::All);
         match event {

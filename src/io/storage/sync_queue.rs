@@ -293,7 +293,8 @@ mod tests {
         let (ended, mut ends) = unbounded_channel();
         let order = Arc::new(Mutex::new(String::new()));
         for (topic, letter, runs) in [("a", 'a', 1), ("b", 'b', 1), ("c", 'c', 1), ("__consumer_offsets", 'O', 5)] {
-            let (order, same_queue) = (order.clone(), queue.clone());
+            let order = order.clone();
+            let same_queue = queue.clone();
             let sync = move || {
                 let mut order = order.lock();
                 order.push(letter);

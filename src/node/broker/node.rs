@@ -141,7 +141,8 @@ impl Node {
         let mirrors = Mirrors::new(&replicas, connector.channel.clone(), Box::new(link));
         Arc::new_cyclic(|me: &Weak<Self>| {
             let share = Arc::new(Share::new(connector, replicas.clone(), me));
-            let (persister, controllers) = (share.persister.clone(), connector.controllers.clone());
+            let persister = share.persister.clone();
+            let controllers = connector.controllers.clone();
             let groups = Arc::new(GroupCoordinators::new(&config, replicas.clone(), persister, controllers));
             Self {
                 me: me.clone(),

@@ -187,7 +187,8 @@ pub async fn committed_offset(client: &mut Client, group: &str, partition: i32) 
     let wanted =
         OffsetFetchRequestGroup::default().with_group_id(GroupId(string(group))).with_topics(Some(vec![topic]));
     let request = OffsetFetchRequest::default().with_groups(vec![wanted]).with_require_stable(true);
-    let (to, shard) = (To::Group(group.to_owned()), offsets_partition(group));
+    let to = To::Group(group.to_owned());
+    let shard = offsets_partition(group);
     loop {
         let leader = client.newest_leader("__consumer_offsets", shard);
         let reply = client.call(&to, 8, &request, |response| {

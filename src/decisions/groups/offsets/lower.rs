@@ -96,7 +96,8 @@ impl Groups {
         for (topic, partitions) in state.offsets.of_group(group).into_iter().flatten() {
             for (partition, committed) in partitions {
                 let Some(to) = self.lowered(*partition, committed) else { continue };
-                let (topic, partition) = (topic.clone(), *partition);
+                let topic = topic.clone();
+                let partition = *partition;
                 let key = OffsetCommitKey { group: group.to_string(), topic, partition, ..Default::default() };
                 if self.would_override_transaction(state, &key, to) {
                     continue;

@@ -154,7 +154,8 @@ fn a_group_that_is_too_large_for_the_budget_does_not_push_out_the_others() {
 
 /// Returns the groups in the metrics, which must also be those that are watched.
 fn reported(script: &Script) -> Vec<String> {
-    let (groups, state) = (script.shard.machine(), script.shard.latest());
+    let groups = script.shard.machine();
+    let state = script.shard.latest();
     let report = groups.report(state);
     assert_eq!(report.groups.len() + report.leftovers, state.groups.size());
     let reported = Vec::from_iter(report.groups.iter().map(|group| group.id.to_string()));

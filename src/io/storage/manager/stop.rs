@@ -66,7 +66,8 @@ impl LogManager {
             if hosted.log.is_offline() {
                 continue;
             }
-            let (queue, line) = (hosted.dir.disk().lone_syncs.clone(), Line::of(&at.topic));
+            let queue = hosted.dir.disk().lone_syncs.clone();
+            let line = Line::of(&at.topic);
             queue
                 .push(line, Box::new(QueuedClose { logs: self.clone(), at, hosted, _is_pending: pending.subscribe() }));
         }

@@ -178,7 +178,8 @@ fn assert_heals_each_byte(restart: Restart, base: i64, suffix: &str) {
 #[test]
 fn a_crash_after_a_repair_cannot_leave_the_new_batches_below_the_cleaner_checkpoint() {
     in_memory(|| {
-        let (good, log) = (filled("/good"), filled("/bad"));
+        let good = filled("/good");
+        let log = filled("/bad");
         let at = TopicPartition::new("/bad", 0);
         let stored = Arc::new(DirCheckpoints::new("/".into()));
         stored.write(CLEANED, |_| [(at.clone(), Offset(14))].into()).unwrap();
