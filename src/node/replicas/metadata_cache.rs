@@ -117,6 +117,12 @@ impl MetadataCache {
         Some((partition.leader, partition.leader_epoch))
     }
 
+    /// Returns the leader and the leader epoch that a response may hint at (KIP-951), or `None` for a partition without
+    /// a leader. A hint at the leader -1 tells a client nothing, and makes librdkafka read uninitialized memory.
+    pub fn leader_hint(&self, topic: TopicId, index: PartitionIndex) -> Option<(NodeId, LeaderEpoch)> {
+        self.leader_of(topic, index).filter(|(leader, _)| *leader != NodeId::NONE)
+    }
+
     /// Returns the addresses of all unfenced brokers on a listener.
     pub fn alive_brokers(&self, listener: &str) -> Vec<BrokerAddress> {
         let brokers = self.registered_brokers(listener).into_iter();

@@ -343,7 +343,7 @@ impl Node {
                 Err(error) => {
                     let mut failed = fetch::Partition::failed(requested.index, error);
                     if matches!(error, ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch) {
-                        failed.current_leader = self.metadata.leader_of(requested.topic, requested.index);
+                        failed.current_leader = self.metadata.leader_hint(requested.topic, requested.index);
                     }
                     return failed;
                 }

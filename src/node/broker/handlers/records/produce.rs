@@ -380,7 +380,7 @@ impl Node {
                 let topic = if context.topics_by_id() { Some(id.into()) } else { self.metadata.topic_id(name) };
                 let Some(topic) = topic else { continue };
                 let index = PartitionIndex(response.index);
-                let Some((leader, epoch)) = self.metadata.leader_of(topic, index) else { continue };
+                let Some((leader, epoch)) = self.metadata.leader_hint(topic, index) else { continue };
                 if leader == self.metadata.id() {
                     self.note_refused_producer(context, topic, index);
                 } else if context.has_current_leader() {

@@ -140,7 +140,7 @@ impl LeaderHints {
         if !matches!(error, ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch) {
             return Default::default();
         }
-        let (leader, epoch) = node.metadata.leader_of(topic, index).unwrap_or((NodeId::NONE, LeaderEpoch::NONE));
+        let (leader, epoch) = node.metadata.leader_hint(topic, index).unwrap_or((NodeId::NONE, LeaderEpoch::NONE));
         self.0.insert(leader);
         (leader, epoch)
     }
