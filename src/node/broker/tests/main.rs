@@ -24,6 +24,7 @@ mod hangs;
 mod healing;
 mod lab;
 mod last_leaders;
+mod leader_hints;
 mod leases;
 mod lone_leaders;
 mod lost_records;
