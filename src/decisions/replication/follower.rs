@@ -94,7 +94,10 @@ pub struct Follower {
     fetch_offset: Offset,
     last_epoch: Option<LeaderEpoch>,
     state: FetchState,
+    /// True if the log had reached the leader's high watermark at the last response.
     in_sync: bool,
+    /// The time of the last response at which that was so.
+    in_sync_at: Option<Timestamp>,
     /// True once this log is known to be a prefix of the leader's.
     is_matched: bool,
     /// True while the partition is kept out of fetches. See [`Follower::set_held`].
@@ -169,6 +172,7 @@ impl Follower {
             last_epoch,
             state,
             in_sync,
+            in_sync_at: None,
             is_matched,
             is_held: false,
             awaits_sync: false,
@@ -195,10 +199,10 @@ impl Follower {
         self.last_epoch
     }
 
-    /// Returns true if the log had reached the leader's high watermark at the last fetch
-    /// (`PartitionFetchState.isReplicaInSync`).
-    pub fn is_in_sync(&self) -> bool {
-        self.in_sync
+    /// Returns true if the leader's high watermark may wait for this replica, even if it is outside the ISR. A leader
+    /// waits for a follower that has caught up within `lag_max_ms`, so that the follower can join the ISR.
+    pub fn may_be_awaited(&self, now: Timestamp, lag_max_ms: i64) -> bool {
+        self.in_sync || self.in_sync_at.is_some_and(|at| now.ms_since(at) <= lag_max_ms)
     }
 
     /// Returns true if the partition can be included in a fetch at `now`.
@@ -281,12 +285,19 @@ impl Follower {
     }
 
     /// Advances the fetch offset after the fetched records were appended. `end` is the new log end offset, and `epoch`
-    /// is the leader epoch of the last record. `high_watermark` is the leader's high watermark.
-    pub fn appended(&mut self, end: Offset, epoch: Option<LeaderEpoch>, high_watermark: Offset) {
+    /// is the leader epoch of the last record.
+    pub fn appended(&mut self, end: Offset, epoch: Option<LeaderEpoch>) {
         self.errors = 0;
         self.fetch_offset = end;
-        self.in_sync = end >= high_watermark;
         self.last_epoch = epoch.or(self.last_epoch);
+    }
+
+    /// Notes the leader's high watermark, for [`Follower::may_be_awaited`]. Call it after [`Follower::appended`].
+    pub fn note_high_watermark(&mut self, high_watermark: Offset, now: Timestamp) {
+        self.in_sync = self.fetch_offset >= high_watermark;
+        if self.in_sync {
+            self.in_sync_at = Some(now);
+        }
     }
 
     /// Resumes fetching after the log was truncated to `end`. The leader checks for a divergence again at the next

@@ -289,7 +289,7 @@ impl Task {
                 }
                 (SessionChange::Advance(next), Some(route)) => {
                     self.session.update(key, route.source_epoch, Offset::NONE, |follower| {
-                        follower.appended(next.from, next.last_epoch, next.from);
+                        follower.appended(next.from, next.last_epoch);
                     });
                 }
                 (SessionChange::Remove, _) | (_, None) => {

@@ -145,19 +145,21 @@ impl Fetcher {
         (!self.sent.is_empty() || !forgotten.is_empty()).then(|| self.build(partitions, forgotten))
     }
 
-    /// Pauses the partitions that are throttled and out of sync (Kafka's `shouldFollowerThrottle`). The pause ends at
-    /// `until`.
+    /// Pauses the throttled partitions until `until` (Kafka's `shouldFollowerThrottle`), except those that the leader
+    /// may wait for. `lag_max_ms` is `replica.lag.time.max.ms`. `is_throttled` must return false for a replica in the
+    /// ISR, because a [`Follower`] in a new leader epoch does not know yet that it is in sync.
     ///
     /// Looks at every partition, so call it only while the quota is exceeded.
     pub fn delay_throttled(
         &mut self,
         now: Timestamp,
         until: Timestamp,
+        lag_max_ms: i64,
         is_throttled: impl Fn(TopicIdPartition) -> bool,
     ) {
         for (key, followed) in &mut self.partitions {
             let follower = &mut followed.follower;
-            if follower.is_in_sync() || !follower.is_ready(now) || !is_throttled(*key) {
+            if follower.may_be_awaited(now, lag_max_ms) || !follower.is_ready(now) || !is_throttled(*key) {
                 continue;
             }
             if let Some(at) = follower.ready_at() {

@@ -67,7 +67,7 @@ fn a_log_that_diverges_again_at_the_same_offset_delays_the_next_fetch() {
         follower.truncated(Offset(7), Some(LeaderEpoch(0)));
         waits.push(follower.ready_at().map(|at| at.0));
         assert_eq!(follower.on_response(RECORDS, &log, backoff(0)), FollowerStep::Append);
-        follower.appended(Offset(10), Some(LeaderEpoch(3)), Offset(10));
+        follower.appended(Offset(10), Some(LeaderEpoch(3)));
     }
     assert_eq!(waits, [None, Some(10), Some(20), Some(40), Some(80)]);
 }
@@ -144,7 +144,7 @@ fn a_follower_backs_off_after_errors_and_stops_if_its_leader_epoch_is_fenced() {
         assert_eq!((follower.is_ready(Timestamp(now - 1)), follower.is_ready(Timestamp(now))), (false, true));
     }
     assert_eq!(follower.on_response(RECORDS, &log, backoff(now)), FollowerStep::Append);
-    follower.appended(Offset(10), Some(LeaderEpoch(1)), Offset(10));
+    follower.appended(Offset(10), Some(LeaderEpoch(1)));
     assert_eq!(follower.on_response(error, &log, backoff(now)), FollowerStep::Wait);
     assert!(follower.is_ready(Timestamp(now + 10)), "a successful fetch should reset the delay");
     let fenced = PartitionResponse::Failed(ErrorCode::FencedLeaderEpoch);
@@ -189,9 +189,7 @@ fn fetcher() -> Fetcher {
 #[test]
 fn an_incremental_fetch_contains_only_changed_partitions() {
     let mut fetcher = fetcher();
-    fetcher
-        .update(key(1), LeaderEpoch(9), Offset(0), |follower| follower.appended(Offset(12), None, Offset(12)))
-        .unwrap();
+    fetcher.update(key(1), LeaderEpoch(9), Offset(0), |follower| follower.appended(Offset(12), None)).unwrap();
     assert_eq!(shape(fetcher.request(Timestamp(0))), (77, 1, vec![1], vec![]));
     fetcher.on_response(session(77)).unwrap();
     assert_eq!(shape(fetcher.request(Timestamp(0))), (77, 2, vec![], vec![]), "no partition should be sent");
@@ -234,7 +232,7 @@ fn partitions_that_received_records_come_last_in_a_full_fetch() {
     for (ends, next) in [([11, 10, 10], [1, 2, 0]), ([11, 11, 10], [2, 0, 1]), ([12, 11, 10], [2, 1, 0])] {
         fetcher.on_response(session(INVALID_SESSION_ID)).unwrap();
         for (index, end) in (0..).zip(ends) {
-            let append = |follower: &mut Follower| follower.appended(Offset(end), None, Offset(99));
+            let append = |follower: &mut Follower| follower.appended(Offset(end), None);
             fetcher.update(key(index), LeaderEpoch(9), Offset(0), append).unwrap();
         }
         assert_eq!(shape(fetcher.request(Timestamp(0))), (0, 0, next.to_vec(), vec![]));
@@ -277,22 +275,41 @@ fn there_is_no_request_without_a_ready_partition() {
     assert_eq!(fetcher.request(Timestamp(0)), None);
 }
 
+fn append(fetcher: &mut Fetcher, index: i32, end: i64, high_watermark: i64, now: i64) {
+    let appended = |follower: &mut Follower| {
+        follower.appended(Offset(end), None);
+        follower.note_high_watermark(Offset(high_watermark), Timestamp(now));
+    };
+    fetcher.update(key(index), LeaderEpoch(9), Offset(0), appended).unwrap();
+}
+
+#[test]
+fn a_partition_that_has_caught_up_is_not_throttled_while_the_leader_may_wait_for_it() {
+    let mut fetcher = fetcher();
+    append(&mut fetcher, 0, 12, 12, 100);
+    append(&mut fetcher, 0, 13, 20, 200);
+    fetcher.delay_throttled(Timestamp(1_100), Timestamp(2_000), 1_000, |it| it == key(0));
+    assert_eq!(fetcher.next_ready(), None);
+    fetcher.delay_throttled(Timestamp(1_101), Timestamp(2_000), 1_000, |it| it == key(0));
+    assert_eq!(fetcher.next_ready(), Some(Timestamp(2_000)));
+}
+
 #[test]
 fn throttled_partitions_are_fetched_after_their_delay() {
     let mut fetcher = fetcher();
     // Partitions 0 and 1 are throttled. Partitions 1 and 2 lag behind the leader. Only partition 1 is both throttled
     // and lagging, so only it should be delayed.
     for (index, end) in [(0, 12), (1, 11), (2, 11)] {
-        fetcher.update(key(index), LeaderEpoch(9), Offset(0), |it| it.appended(Offset(end), None, Offset(12))).unwrap();
+        append(&mut fetcher, index, end, 12, 0);
     }
-    fetcher.delay_throttled(Timestamp(0), Timestamp(50), |key| key.1.0 < 2);
+    fetcher.delay_throttled(Timestamp(0), Timestamp(50), 1_000, |key| key.1.0 < 2);
     assert_eq!(shape(fetcher.request(Timestamp(0))), (77, 1, vec![0, 2], vec![1]));
     fetcher.on_response(session(77)).unwrap();
     assert_eq!(fetcher.next_ready(), Some(Timestamp(50)));
     assert_eq!(shape(fetcher.request(Timestamp(49))), (77, 2, vec![], vec![]));
     fetcher.on_response(session(77)).unwrap();
     // At 50 ms the replication rate is still above the quota, so delay partition 1 again, until 90 ms.
-    fetcher.delay_throttled(Timestamp(50), Timestamp(90), |key| key.1.0 < 2);
+    fetcher.delay_throttled(Timestamp(50), Timestamp(90), 1_000, |key| key.1.0 < 2);
     assert_eq!(shape(fetcher.request(Timestamp(50))), (77, 3, vec![], vec![]));
     fetcher.on_response(session(77)).unwrap();
     assert_eq!(shape(fetcher.request(Timestamp(90))), (77, 4, vec![1], vec![]));

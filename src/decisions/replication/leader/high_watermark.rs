@@ -2,7 +2,7 @@
 
 use model::{ErrorCode, NodeId, Offset, Timestamp};
 
-use super::progress::Progress;
+use super::progress::{FollowerFetch, Progress};
 use super::{BrokerView, Leader, LeaderEffects};
 
 impl Leader {
@@ -17,9 +17,7 @@ impl Leader {
         }
         let mut committed = self.commit_limit();
         for (id, progress) in self.followers.iter().filter(|(_, progress)| progress.end() < self.end) {
-            if progress.end() < committed
-                && (self.in_maximal_isr(*id) || self.would_join_isr(*id, progress, now, brokers))
-            {
+            if progress.end() < committed && self.waits_for(*id, progress, now, brokers) {
                 committed = progress.end();
             }
         }
@@ -76,6 +74,18 @@ impl Leader {
     /// stays below the minimum.
     pub fn effective_min_isr(&self) -> usize {
         self.min_insync.min(self.followers.len().saturating_sub(self.newcomers.len()) + 1)
+    }
+
+    /// Returns true if the high watermark will wait for a follower once this fetch is recorded. Such a follower must
+    /// not be throttled, because writes with acks=all would wait for the throttle.
+    pub fn will_wait_for(&self, fetch: &FollowerFetch, now: Timestamp, brokers: &impl BrokerView) -> bool {
+        let Some(mut progress) = self.followers.get(&fetch.follower).copied() else { return false };
+        progress.on_fetch(fetch, self.end, now);
+        self.waits_for(fetch.follower, &progress, now, brokers)
+    }
+
+    fn waits_for(&self, id: NodeId, progress: &Progress, now: Timestamp, brokers: &impl BrokerView) -> bool {
+        self.in_maximal_isr(id) || self.would_join_isr(id, progress, now, brokers)
     }
 
     /// Returns true if a follower outside the ISR has caught up and is eligible to join. The high watermark waits for

@@ -126,6 +126,36 @@ fn the_high_watermark_is_the_lowest_log_end_offset_in_the_isr() {
 }
 
 #[test]
+fn a_leader_knows_before_a_fetch_whether_it_will_wait_for_the_follower() {
+    let will_wait = |case: &Case, follower: i32, from: i64| {
+        let fetch = FollowerFetch {
+            follower: NodeId(follower),
+            broker_epoch: BrokerEpoch(i64::from(follower) * 10),
+            fetch_offset: Offset(from),
+            log_start: Offset(0),
+            is_spared: false,
+        };
+        case.leader.will_wait_for(&fetch, Timestamp(case.now), &case.brokers)
+    };
+    let mut case = case(&[1, 2], 10, 10);
+    assert!(will_wait(&case, 2, 0), "the follower is in the ISR");
+    assert!(!will_wait(&case, 3, 0));
+    let _ = case.fetch(3, 0);
+    let _ = case.append(20);
+    assert_eq!(case.fetch(2, 20), advanced(20));
+
+    // Broker 3 has reached the log end offset of its previous fetch, but not the high watermark.
+    assert!(!will_wait(&case, 3, 9));
+    assert!(will_wait(&case, 3, 10));
+    let _ = case.fetch(3, 10);
+    let _ = case.append(30);
+    assert_eq!(case.fetch(2, 30), LeaderEffects::default());
+
+    let case = case.at(1_001);
+    assert!(!will_wait(&case, 3, 10));
+}
+
+#[test]
 fn a_new_leader_does_not_advance_the_high_watermark_before_its_followers_fetch() {
     let mut case = case(&[1, 2, 3], 10, 4);
     assert_eq!(case.leader.high_watermark(), Offset(4));

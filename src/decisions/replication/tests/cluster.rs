@@ -392,7 +392,10 @@ impl Cluster {
             }
             Some(PendingStep::LogChanged { epoch, end, last_epoch, high_watermark }) => {
                 fetcher.update(key(), epoch, Offset(0), |it| match high_watermark {
-                    Some(high_watermark) => it.appended(end, last_epoch, Offset(high_watermark)),
+                    Some(high_watermark) => {
+                        it.appended(end, last_epoch);
+                        it.note_high_watermark(Offset(high_watermark), Timestamp(0));
+                    }
                     None => it.truncated(end, last_epoch),
                 });
             }

@@ -47,6 +47,7 @@ mod starts;
 mod test_client;
 #[path = "../test_port.rs"]
 mod test_port;
+mod throttled_moves;
 mod tier_stores;
 mod tiered_heads;
 mod topic_use;

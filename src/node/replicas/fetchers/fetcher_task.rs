@@ -86,10 +86,13 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
                 // soon.
                 let until = throttle_end.min(local.metadata.backoff().at_most());
                 let is_throttled = |(topic, index): TopicIdPartition| {
-                    let throttle = local.partitions.get(topic, index).and_then(|it| throttle_of(&local, &it));
-                    throttle.is_some_and(|throttle| std::ptr::eq(throttle, rate))
+                    let Some(partition) = local.partitions.get(topic, index) else { return false };
+                    let has_this_rate = throttle_of(&local, &partition).is_some_and(|it| std::ptr::eq(it, rate));
+                    // A replica in the ISR is never throttled, because writes with acks=all wait for it.
+                    has_this_rate && partition.membership() != Membership::InSync
                 };
-                fetcher.delay_throttled(now, until, is_throttled);
+                let lag_max_ms = local.metadata.config().replication.lag_time_max_ms;
+                fetcher.delay_throttled(now, until, lag_max_ms, is_throttled);
             }
             (fetcher.request(now), fetcher.next_ready())
         };
@@ -324,7 +327,10 @@ impl LeaderFetcher {
                         local.metrics.topics.replication_bytes_in.add(fetched.bytes.len() as u64);
                         let log = partition.log();
                         let (end, last_epoch) = (log.end_offset(), log.latest_epoch());
-                        self.update(&partition, epoch, |it| it.appended(end, last_epoch, fetched.high_watermark));
+                        self.update(&partition, epoch, |follower| {
+                            follower.appended(end, last_epoch);
+                            follower.note_high_watermark(fetched.high_watermark, backoff.now);
+                        });
                         self.pause_until_synced(&mut self.fetcher.lock(), &partition, epoch);
                     }
                     (Err(error), _) => self.failed(local, &partition, epoch, &error),

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use model::{ErrorCode, NodeId, Offset};
-use replication::leader::Candidate;
+use replication::leader::{Candidate, FollowerFetch};
 use storage::log::ReadError;
 
 use super::{Partition, Role};
@@ -90,6 +90,14 @@ impl Partition {
         match &*self.role.read() {
             Role::Leader { leader, .. } => leader.lock().isr().len(),
             Role::Follower { .. } => 0,
+        }
+    }
+
+    /// Returns true if this broker leads, and its high watermark will wait for the follower that has sent `fetch`.
+    pub(crate) fn will_wait_for(&self, fetch: &FollowerFetch) -> bool {
+        match &*self.role.read() {
+            Role::Leader { leader, .. } => leader.lock().will_wait_for(fetch, host::clock::uptime(), &*self.brokers),
+            Role::Follower { .. } => false,
         }
     }
 

@@ -142,8 +142,18 @@ impl ReplicaManager {
             Reader::Follower(follower, _) => self.partitions.room.treatment(partition, follower),
             Reader::Consumer { .. } | Reader::Repairer => Treatment::default(),
         };
+        let follower_fetch = match params.reader {
+            Reader::Follower(follower, broker_epoch) => Some(FollowerFetch {
+                follower,
+                broker_epoch,
+                fetch_offset: from,
+                log_start: requested.log_start,
+                is_spared: treatment.is_spared && from < end,
+            }),
+            Reader::Consumer { .. } | Reader::Repairer => None,
+        };
         // Do not throttle a follower that has reached the high watermark: it may join the ISR with this very fetch.
-        let is_throttled = from < high_watermark && self.is_throttled(partition, params.reader);
+        let is_throttled = from < high_watermark && follower_fetch.is_some_and(|it| self.is_throttled(partition, &it));
         let is_withheld = treatment.is_paused || is_throttled || response.is_full;
         let bytes_left = response.limit.saturating_sub(response.bytes);
         let hidden = params.reader.hidden();
@@ -195,30 +205,22 @@ impl ReplicaManager {
             let room = if next_offset >= end { Some(own_max.saturating_sub(size)) } else { None };
             delayed.record_read(at, next_offset, size > 0, room);
         }
-        if let Reader::Follower(follower, broker_epoch) = params.reader {
-            let fetch = FollowerFetch {
-                follower,
-                broker_epoch,
-                fetch_offset: requested.fetch_offset,
-                log_start: requested.log_start,
-                is_spared: treatment.is_spared && from < end,
-            };
+        if let Some(fetch) = follower_fetch {
             // All of this follower's records may be below our log start offset. We have deleted the leader epochs for
             // those offsets, so we cannot check that its records match ours. Such a follower may join the ISR only
             // after it has deleted them too.
             let has_only_deleted = fetch.fetch_offset == log_start && (0..log_start.0).contains(&fetch.log_start.0);
-            if !has_only_deleted || partition.is_in_sync(follower) {
+            if !has_only_deleted || partition.is_in_sync(fetch.follower) {
                 self.isr.record_follower_fetch(partition, fetch, requested.leader_epoch)?;
             }
         }
         Ok(PartitionRead { is_tail_compacted, ..with(read) })
     }
 
-    /// Returns true for a throttled follower while the quota is exceeded. In-sync replicas are exempt, because acks=all
-    /// waits for them (`ReplicaManager.shouldLeaderThrottle`).
-    fn is_throttled(&self, partition: &Partition, reader: Reader) -> bool {
-        let Reader::Follower(follower, _) = reader else { return false };
-        partition.is_leader_throttled() && !partition.is_in_sync(follower) && self.throttles.leader.is_exceeded()
+    /// Returns true for a throttled follower while the quota is exceeded. Followers that are in the ISR or about to
+    /// join it are exempt, because acks=all waits for them (`ReplicaManager.shouldLeaderThrottle`).
+    fn is_throttled(&self, partition: &Partition, fetch: &FollowerFetch) -> bool {
+        partition.is_leader_throttled() && self.throttles.leader.is_exceeded() && !partition.will_wait_for(fetch)
     }
 }
 
