@@ -55,7 +55,7 @@ pub struct Connection {
 enum Limit {
     /// The whole response must arrive by this time.
     Deadline(Instant),
-    /// The longest permitted pause between the bytes of the response.
+    /// The time for sending the request, and the longest permitted pause between the bytes of the response.
     Idle(Duration),
 }
 
@@ -193,7 +193,7 @@ impl Connection {
                 sent.push((*request, version, id));
             }
             let mut unread = sent.len();
-            let sending = host::task::timeout_at(deadline, self.send(&frames, unread, None));
+            let sending = host::task::timeout_at(deadline, self.send(&frames, unread));
             sending.await.map_err(|_| io::ErrorKind::TimedOut)??;
             for (request, version, id) in sent {
                 unread -= 1;
@@ -240,6 +240,11 @@ impl Connection {
         self.is_broken
     }
 
+    /// Returns true if the beginning of a response has arrived, and its call was cancelled before the end.
+    pub fn has_partial_response(&self) -> bool {
+        !self.responses.response.is_empty()
+    }
+
     /// Returns true if the next request can be sent at once: no response is pending, and the peer has not closed the
     /// connection as far as this node knows.
     pub(crate) fn is_idle(&self) -> bool {
@@ -279,25 +284,25 @@ impl Connection {
         Ok(self.peer_versions.insert(versions))
     }
 
-    /// Runs [`Self::exchange`] with a time limit.
+    /// Sends a frame and returns the response, with the length prefix removed.
     fn exchange_within<'a>(&'a mut self, frame: &'a [u8], limit: Limit) -> BoxFuture<'a, io::Result<Bytes>> {
         match limit {
-            Limit::Idle(timeout) => Box::pin(self.exchange(frame, Some(timeout))),
+            Limit::Idle(timeout) => Box::pin(async move {
+                host::task::timeout(timeout, self.send(frame, 1)).await.map_err(|_| io::ErrorKind::TimedOut)??;
+                self.receive(0, Some(timeout)).await
+            }),
             Limit::Deadline(deadline) => Box::pin(async move {
-                let exchange = self.exchange(frame, None);
+                let exchange = async {
+                    self.send(frame, 1).await?;
+                    self.receive(0, None).await
+                };
                 host::task::timeout_at(deadline, exchange).await.map_err(|_| io::ErrorKind::TimedOut)?
             }),
         }
     }
 
-    /// Sends a frame and returns the response, with the length prefix removed.
-    async fn exchange(&mut self, frame: &[u8], idle_timeout: Option<Duration>) -> io::Result<Bytes> {
-        self.send(frame, 1, idle_timeout).await?;
-        self.receive(0, idle_timeout).await
-    }
-
     /// Sends the frames of `count` requests.
-    async fn send(&mut self, frames: &[u8], count: usize, idle_timeout: Option<Duration>) -> io::Result<()> {
+    async fn send(&mut self, frames: &[u8], count: usize) -> io::Result<()> {
         if self.is_broken {
             return Err(io::Error::new(io::ErrorKind::BrokenPipe, "an earlier request has failed"));
         }
@@ -306,13 +311,7 @@ impl Connection {
         if let Some((login, at)) = self.reauthentication.as_mut().filter(|(_, at)| monotonic() >= *at)
             && self.expected == 0
         {
-            let authentication = login.authenticate(&self.host, &self.requests, &mut self.responses);
-            let next = match idle_timeout {
-                None => authentication.await?,
-                Some(limit) => {
-                    host::task::timeout(limit, authentication).await.map_err(|_| io::ErrorKind::TimedOut)??
-                }
-            };
+            let next = login.authenticate(&self.host, &self.requests, &mut self.responses).await?;
             // Schedule the next re-authentication, unless the new session never expires.
             match next {
                 Some(next) => *at = next,

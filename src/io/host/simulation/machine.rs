@@ -354,7 +354,12 @@ impl Machine {
     /// Holds back what this machine sends on its existing connections to a port of `other`, like a router that has lost
     /// track of these connections. New connections work.
     pub fn hold_connections(&self, other: &Self, port: u16, time: Duration) {
-        self.core().network.lock().hold(self.index(), other.index(), port, time.as_millis() as u64);
+        self.core().network.lock().hold(self.index(), other.index(), (other.index(), port), time.as_millis() as u64);
+    }
+
+    /// As [`Machine::hold_connections`], for the connections that `other` has opened to a port of this machine.
+    pub fn hold_responses(&self, other: &Self, port: u16, time: Duration) {
+        self.core().network.lock().hold(self.index(), other.index(), (self.index(), port), time.as_millis() as u64);
     }
 
     /// Resets all connections between two machines at both ends, and loses the bytes on their way.

@@ -351,13 +351,15 @@ impl Network {
         }
     }
 
-    /// Delays what `from` sends on its existing connections to a port of `to` by `ms`. Connections that are already
-    /// held back are not changed.
-    pub(super) fn hold(&mut self, from: usize, to: usize, port: u16, ms: u64) {
+    /// Delays by `ms` what `from` sends to `to` on the existing connections to one listener, which is given by its host
+    /// and its port. Connections that are already held back are not changed.
+    pub(super) fn hold(&mut self, from: usize, to: usize, listener: (usize, u16), ms: u64) {
         let until = self.now + ms;
         for id in self.ends_of(from) {
             let peer = &self.ends[&peer_of(id)];
-            if (peer.host, peer.address.port()) == (to, port)
+            let sides = [(from, self.ends[&id].address.port()), (to, peer.address.port())];
+            if peer.host == to
+                && sides.contains(&listener)
                 && let Some(end) = self.ends.get_mut(&id).filter(|end| end.held_until <= self.now)
             {
                 end.held_until = until;

@@ -36,6 +36,7 @@ mod own_fields;
 mod planned_changes;
 mod replaced;
 mod resting_groups;
+mod returning_followers;
 mod schemas;
 mod secure_cluster;
 mod shared_syncs;

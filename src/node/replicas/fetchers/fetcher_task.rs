@@ -112,6 +112,9 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
         // session quickly. The session matters when a partition is added, which interrupts the waiting fetch. With a
         // session that is cheap, but without one the fetcher has to reconnect.
         let is_short_poll = connection.is_none() || is_interrupted || awaits_syncs;
+        // The response to this fetch comes after that to the interrupted one, which may be stuck (see `can_go_on`).
+        let is_queued = is_interrupted && connection.is_some();
+        let idle_timeout = if is_queued { leader.fetcher.lock().patience() } else { socket_timeout(&local) };
         leader.link.begin_waiting(now);
         let round_trip = async {
             if connection.is_none() {
@@ -123,7 +126,7 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
             let mut fetch = fetch.with_unknown_tagged_fields(room::fetch_fields(&local.logs));
             fetch.max_bytes = memory.limit(fetch.max_bytes);
             local.shutdown.announce(&mut fetch.unknown_tagged_fields);
-            connection.call::<FetchRequest>(&fetch, deadline(&local)).await
+            connection.call_with_idle_timeout::<FetchRequest>(&fetch, idle_timeout).await
         };
         let outcome = tokio::select! {
             biased;
@@ -152,6 +155,11 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
                     leader.fetcher.lock().restart_session();
                 }
             }
+            Some(Err(error)) if is_queued && error.kind() == io::ErrorKind::TimedOut => {
+                tracing::debug!(leader = %leader.node, "no response follows an interrupted fetch; reconnecting");
+                connection = None;
+                leader.fetcher.lock().restart_session();
+            }
             Some(Err(error)) => {
                 if failing.is_none() {
                     tracing::warn!(leader = %leader.node, %error, "the fetch from the leader failed; retrying");
@@ -166,15 +174,26 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
             }
             None => {
                 // We have stopped waiting for the fetch, but the leader still holds it. Start a new fetch session,
-                // which makes the leader respond to the old session's fetch at once. If that fetch had no session, the
-                // only way to end it early is to close the connection.
-                if request.session_id == 0 {
-                    connection = None;
-                }
+                // which makes the leader respond to the old session's fetch at once.
+                connection = connection.filter(|it| can_go_on(&local, &leader, it, request.session_id));
                 leader.fetcher.lock().restart_session();
             }
         }
     }
+}
+
+/// Returns true if the connection of an interrupted fetch can take the next fetch.
+///
+/// After a network cut, TCP can take many seconds to send a lost response again. A new fetch on that connection would
+/// still arrive, and show this follower as caught up. The leader would then wait for a follower that gets no response.
+fn can_go_on(local: &LocalReplicas, leader: &LeaderFetcher, connection: &Connection, session_id: i32) -> bool {
+    if session_id == 0 {
+        // The only way to end a fetch without a session early is to close its connection.
+        return false;
+    }
+    let is_overdue = leader.link.is_overdue(local.metadata.config().replication.fetch_wait_max_ms);
+    // On a slow link, a response can be overdue although its bytes are arriving.
+    !is_overdue || connection.has_partial_response()
 }
 
 /// Waits until added partitions should interrupt a fetch.
@@ -216,9 +235,14 @@ pub(super) async fn connect(local: &LocalReplicas, leader: &LeaderFetcher) -> io
     Ok(connection)
 }
 
-/// Returns the deadline of a request that is sent now (`replica.socket.timeout.ms`).
+/// Returns `replica.socket.timeout.ms`.
+fn socket_timeout(local: &LocalReplicas) -> Duration {
+    Duration::from_millis(local.metadata.config().replication.socket_timeout_ms.unsigned_abs().into())
+}
+
+/// Returns the deadline of a request that is sent now.
 fn deadline(local: &LocalReplicas) -> Instant {
-    host::clock::monotonic().plus_ms(local.metadata.config().replication.socket_timeout_ms.unsigned_abs().into())
+    host::clock::monotonic().plus(socket_timeout(local))
 }
 
 impl LeaderFetcher {

@@ -39,10 +39,15 @@ impl Link {
         self.waiting_since.store(NOT_WAITING, Relaxed);
     }
 
+    /// Returns true if the leader should have responded by now. `fetch_wait_ms` is `replica.fetch.wait.max.ms`.
+    pub(super) fn is_overdue(&self, fetch_wait_ms: i32) -> bool {
+        uptime().0.saturating_sub(self.waiting_since.load(Relaxed)) >= i64::from(fetch_wait_ms) + OVERDUE_MS
+    }
+
     /// Returns true if a fetch is overdue, and the last attempt to open a new connection has failed too. Call this
     /// regularly, because each call with an overdue fetch triggers the next attempt.
     pub(super) fn is_lost(&self, fetch_wait_ms: i32) -> bool {
-        if uptime().0.saturating_sub(self.waiting_since.load(Relaxed)) < i64::from(fetch_wait_ms) + OVERDUE_MS {
+        if !self.is_overdue(fetch_wait_ms) {
             self.has_failed_to_connect.store(false, Relaxed);
             return false;
         }
