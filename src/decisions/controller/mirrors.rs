@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use metadata::records::{BrokerFeature, PartitionRecord, ProducerIdsRecord};
 use metadata::{ConfigResource, Image, Record};
+use mirroring::producer_ids::raised_next_id;
 use mirroring::{Change, Changed, Definition, Leadership, Mark, Refusal, SchemasOrigin, State, Tag};
 use model::{
     BrokerEpoch, ErrorCode, InternalTopic, LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, ProducerId, TopicId,
@@ -23,8 +24,6 @@ pub const MIRRORS_FEATURE: &str = "ottla.mirrors";
 /// How far a copy's leader epoch is raised above the source's. The margin means that not every election at the source
 /// needs a change here.
 const EPOCH_LEAD: i32 = 10;
-/// How far the next producer id is raised above the highest copied one, for the same reason.
-const PRODUCER_ID_LEAD: i64 = 1_000_000_000;
 
 /// A change that a broker asks for.
 #[derive(Clone, Debug, PartialEq)]
@@ -106,8 +105,8 @@ impl Controller {
             }
             Change::Raise { mirror, epochs, producer_id } => {
                 let mut records = Vec::from_iter(epochs.iter().filter_map(|it| raise_epoch(image, &mirror, it)));
-                if (image.next_producer_id.map_or(0, |id| id.0)..i64::MAX / 2).contains(&producer_id) {
-                    let next_producer_id = ProducerId(producer_id + PRODUCER_ID_LEAD);
+                let next_id = image.next_producer_id.map_or(0, |id| id.0);
+                if let Some(next_producer_id) = raised_next_id(next_id, producer_id).map(ProducerId) {
                     records.push(
                         ProducerIdsRecord {
                             broker_id: broker,

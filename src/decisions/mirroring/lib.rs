@@ -19,6 +19,7 @@ mod marks;
 mod notices;
 mod offsets;
 mod orders;
+pub mod producer_ids;
 mod rules;
 mod schemas_origin;
 mod second_hand;

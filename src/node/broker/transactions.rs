@@ -77,6 +77,7 @@ impl TransactionCoordinators {
 
     /// Applies new metadata.
     pub fn on_metadata(&self, replicas: &ReplicaManager, image: &Image) {
+        self.producer_ids.on_metadata(image);
         let new_settings = settings(&replicas.metadata.config(), image);
         let has_changed = std::mem::replace(&mut *self.settings.lock(), new_settings.clone()) != new_settings;
         // The settings may change while a coordinator loads, so pass a callback that reads them after loading.

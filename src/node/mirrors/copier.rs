@@ -10,6 +10,7 @@ use host::clock::uptime;
 use host::task::{JoinSet, restart_on_panic, sleep};
 use host::troubles::{Held, Trouble};
 use metadata::Image;
+use mirroring::producer_ids::raised_next_id;
 use mirroring::{Change, Misfit, State, Tag};
 use model::{LeaderEpoch, Timestamp, TopicName};
 use replicas::Partition;
@@ -147,7 +148,8 @@ impl Copier {
             }
         }
         self.hand_over(&listing, routes, asked_at);
-        if !epochs.is_empty() || producer_id >= image.next_producer_id.map_or(0, |id| id.0) {
+        let next_id = image.next_producer_id.map_or(0, |id| id.0);
+        if !epochs.is_empty() || raised_next_id(next_id, producer_id).is_some() {
             self.mirror.all.change(Change::Raise { mirror: self.mirror.name.clone(), epochs, producer_id }).await?;
         }
         self.fail(&listing, unfit).await

@@ -3,6 +3,7 @@
 mod belongings;
 mod durability;
 mod groups;
+mod producer_ids;
 mod restores;
 mod settings;
 

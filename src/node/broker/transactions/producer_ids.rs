@@ -8,6 +8,7 @@ use controller_server::Controllers;
 use host::clock::Instant;
 use host::troubles::Trouble;
 use kafka_protocol::messages::{AllocateProducerIdsRequest, BrokerId};
+use metadata::Image;
 use model::{ErrorCode, ProducerId};
 use parking_lot::Mutex;
 use replicas::MetadataCache;
@@ -37,24 +38,45 @@ struct Blocks {
     next: Range<i64>,
     /// The start time of the allocation in flight, if there is one.
     allocating_since: Option<Instant>,
+    /// Lower ids may occur in mirrored records. A block with such ids is used only until another one has arrived.
+    lowest_safe_id: i64,
 }
 
 impl Blocks {
     fn take_id(&mut self) -> Option<ProducerId> {
-        if self.current.is_empty() {
+        let can_replace_current = self.is_outdated(&self.current) && !self.next.is_empty();
+        if self.current.is_empty() || can_replace_current {
             self.current = std::mem::take(&mut self.next);
         }
         self.current.next().map(ProducerId)
     }
 
     fn needs_allocation(&self) -> bool {
-        self.allocating_since.is_none() && self.next.is_empty() && self.current.end - self.current.start <= PREFETCH_AT
+        let has_next = !self.next.is_empty() && !self.is_outdated(&self.next);
+        let runs_low = self.current.end - self.current.start <= PREFETCH_AT;
+        self.allocating_since.is_none() && !has_next && (runs_low || self.is_outdated(&self.current))
+    }
+
+    fn is_outdated(&self, block: &Range<i64>) -> bool {
+        !block.is_empty() && block.start < self.lowest_safe_id
     }
 }
 
 impl ProducerIds {
     pub fn new(metadata: Arc<MetadataCache>, controllers: Arc<Controllers>) -> Self {
         Self { metadata, controllers, blocks: Mutex::default(), allocation_ended: Notify::new() }
+    }
+
+    /// Begins to replace this broker's blocks if a mirror has raised the cluster's next producer id.
+    pub fn on_metadata(self: &Arc<Self>, image: &Image) {
+        let Some(ProducerId(next_id)) = image.next_producer_id else { return };
+        let mut blocks = self.blocks.lock();
+        blocks.lowest_safe_id = mirroring::producer_ids::lowest_safe_id(next_id);
+        let has_outdated_block = blocks.is_outdated(&blocks.current) || blocks.is_outdated(&blocks.next);
+        drop(blocks);
+        if has_outdated_block {
+            self.prefetch();
+        }
     }
 
     /// Returns an unused producer id. If none is available (after startup, for example), waits briefly for a new block.
@@ -81,8 +103,8 @@ impl ProducerIds {
         Ok(first..last + 1)
     }
 
-    /// Allocates the next block in the background if few ids are left. Returns the start time of the allocation in
-    /// flight, if there is one.
+    /// Allocates the next block in the background if few ids are left, or they are outdated. Returns the start
+    /// time of the allocation in flight, if there is one.
     fn prefetch(self: &Arc<Self>) -> Option<Instant> {
         let mut blocks = self.blocks.lock();
         if blocks.needs_allocation() {
@@ -121,5 +143,25 @@ impl ProducerIds {
                 Err(ErrorCode::CoordinatorLoadInProgress)
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn outdated_blocks_are_used_only_until_a_new_one_arrives() {
+        let mut blocks = Blocks { current: 0..1_000, next: 3_000..4_000, ..Blocks::default() };
+        assert!(!blocks.needs_allocation());
+        blocks.lowest_safe_id = 5_000;
+        for _ in 0..2 {
+            assert!(blocks.needs_allocation());
+            assert!(blocks.take_id().is_some_and(|id| id.0 < 4_000));
+        }
+        blocks.next = 9_000..10_000;
+        assert!(!blocks.needs_allocation());
+        assert_eq!(blocks.take_id(), Some(ProducerId(9_000)));
+        assert!(!blocks.needs_allocation());
     }
 }

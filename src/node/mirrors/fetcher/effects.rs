@@ -6,6 +6,7 @@ use client::ClientError;
 use client::cluster::Cluster;
 use host::clock::monotonic;
 use mirroring::fetcher::{Effect, Obstacle, Position, Prerequisite, Reply, Ticket};
+use mirroring::producer_ids::raised_next_id;
 use mirroring::{Change, Leadership, Misfit};
 use model::batch::{BatchError, Batches};
 use model::{ErrorCode, LeaderEpoch, Offset};
@@ -125,7 +126,7 @@ impl Task {
         }
         *highest = Some(producer_id);
         let next_id = self.job.mirror.all.metadata.with_image(|image| image.next_producer_id.map_or(0, |id| id.0));
-        if producer_id >= next_id {
+        if raised_next_id(next_id, producer_id).is_some() {
             self.job.shared.is_stale.notify_one();
         }
     }
