@@ -45,10 +45,12 @@ impl LeaderFetcher {
         };
         let _ = host::task::timeout(PATIENCE, all_ended).await;
 
-        let ended = Vec::from_iter(self.syncing.lock().extract_if(.., |(it, _)| it.is_synced() || !it.keep_syncing()));
-        for (partition, epoch) in ended {
+        let waiting = std::mem::take(&mut *self.syncing.lock());
+        for (partition, epoch) in waiting {
             if partition.is_synced() {
                 self.update(&partition, epoch, |follower| follower.set_awaits_sync(false));
+            } else if partition.keep_syncing() {
+                self.syncing.lock().push((partition, epoch));
             } else {
                 local.assignments.report(&partition);
                 self.fetcher.lock().remove_in_epoch(partition.key(), epoch);
