@@ -56,8 +56,8 @@ pub struct Producers {
 pub enum BatchCheck {
     /// The batch may be appended.
     New,
-    /// The batch is a retry of one of the producer's last five batches. Respond with the offset of the original append,
-    /// and append nothing.
+    /// The batch is a retry of one of the producer's last five batches. If it is transactional, the original lies in
+    /// the open transaction. Respond with the offset of the original append, and append nothing.
     Duplicate(BatchMetadata),
 }
 

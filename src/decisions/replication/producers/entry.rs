@@ -71,12 +71,30 @@ impl ProducerStateEntry {
         self.last().map_or(Sequence::NONE, |last| last.last_sequence)
     }
 
-    /// Returns the retained batch with the same epoch and the same sequence numbers.
+    /// Returns the lowest offset that the original of `batch` can have, or `None` if `batch` cannot be a retry.
+    ///
+    /// A transactional batch is a retry only if its original lies in the open transaction. After an abort, librdkafka
+    /// can give the sequence numbers of an aborted batch to new records. Apache Kafka takes those records for a retry,
+    /// so their transaction commits without them. Ottla refuses them as out of order, which makes the commit fail.
+    ///
+    /// The state does not tell an abort from a commit, and need not: a producer commits only after it has the responses
+    /// to all its batches, so nobody waits for a retry that arrives after the commit marker.
+    pub(super) fn lowest_original_offset(&self, batch: &BatchInfo) -> Option<Offset> {
+        if batch.producer_epoch != self.epoch {
+            return None;
+        }
+        if batch.is_transactional { self.transaction } else { Some(Offset(0)) }
+    }
+
+    /// Returns the retained batch of which `batch` is a retry.
     pub(super) fn find_duplicate(&self, batch: &BatchInfo) -> Option<BatchMetadata> {
-        let same = |retained: &&BatchMetadata| {
-            retained.first_sequence() == batch.base_sequence && retained.last_sequence == batch.last_sequence
+        let lowest = self.lowest_original_offset(batch)?;
+        let is_original = |retained: &&BatchMetadata| {
+            retained.first_offset() >= lowest
+                && retained.first_sequence() == batch.base_sequence
+                && retained.last_sequence == batch.last_sequence
         };
-        if batch.producer_epoch == self.epoch { self.batches.iter().find(same).copied() } else { None }
+        self.batches.iter().find(is_original).copied()
     }
 
     /// Checks that `batch` is valid as this producer's next batch.

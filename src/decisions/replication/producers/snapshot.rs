@@ -2,7 +2,9 @@
 //!
 //! Apache Kafka writes one row for each producer, with its last batch. A producer may retry any of its last five, so
 //! Ottla writes a row for each retained batch, oldest first. Kafka reads such a file correctly, because it keeps the
-//! last row of each producer. For Kafka's own files, see [`Producers::omitted_below`].
+//! last row of each producer. For Kafka's own files, see [`Producers::omitted_within`].
+
+use std::ops::Range;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use model::{Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
@@ -98,18 +100,20 @@ impl Producers {
     }
 
     /// Checks whether `batch` could be a retry of a batch that this state does not know. That can happen after loading
-    /// a snapshot of Apache Kafka, which holds only each producer's last batch. If so, returns the offset below which
+    /// a snapshot of Apache Kafka, which holds only each producer's last batch. If so, returns the offsets in which
     /// to search the log for the original.
     ///
     /// An old sequence number alone does not prove that the batch is a duplicate. The producer's first batch in this
     /// log may have had a later sequence number, in which case `batch` was never appended.
-    pub fn omitted_below(&self, batch: &BatchInfo) -> Option<Offset> {
+    pub fn omitted_within(&self, batch: &BatchInfo) -> Option<Range<Offset>> {
         let entry = self.producers.get(&batch.producer_id)?;
         let oldest = entry.batches.first()?;
+        let offsets = entry.lowest_original_offset(batch)?..oldest.first_offset();
         // Sequence numbers wrap around, so `batch` counts as earlier if it is less than half of their range behind.
         let distance = oldest.first_sequence().0.wrapping_sub(batch.last_sequence.0) & i32::MAX;
-        let is_earlier = entry.epoch == batch.producer_epoch && (1..i32::MAX / 2).contains(&distance);
-        (is_earlier && entry.batches.len() < RETAINED_BATCHES).then(|| oldest.first_offset())
+        let is_earlier = (1..i32::MAX / 2).contains(&distance);
+        let may_be_omitted = is_earlier && entry.batches.len() < RETAINED_BATCHES && !offsets.is_empty();
+        may_be_omitted.then_some(offsets)
     }
 }
 

@@ -98,6 +98,30 @@ fn the_last_five_batches_are_retained() {
 }
 
 #[test]
+fn a_transactional_batch_is_a_retry_only_within_the_open_transaction() {
+    for commits in [false, true] {
+        let mut state = Producers::default();
+        assert_eq!(send(&mut state, &in_transaction(0, 0, 1)), Ok(0));
+        assert_eq!(send(&mut state, &in_transaction(0, 0, 1)), Ok(0));
+        // In transaction version 1, the marker does not raise the producer's epoch.
+        state.append(&marker(0, commits, 0), Offset(1));
+        assert_eq!(send(&mut state, &in_transaction(0, 0, 1)), OUT_OF_ORDER, "no transaction is open");
+        assert_eq!(send(&mut state, &in_transaction(0, 1, 2)), Ok(2), "the sequence should continue after a marker");
+        assert_eq!(send(&mut state, &in_transaction(0, 3, 1)), Ok(4));
+
+        let loaded = Producers::from_snapshot(&state.to_snapshot(), Offset(5), Timestamp(50), 1000).unwrap();
+        for mut state in [state, loaded] {
+            assert_eq!(send(&mut state, &in_transaction(0, 0, 1)), OUT_OF_ORDER, "another transaction is open");
+            assert_eq!(send(&mut state, &in_transaction(0, 1, 2)), Ok(2));
+            assert_eq!(send(&mut state, &in_transaction(0, 3, 1)), Ok(4));
+            let replicated =
+                state.check(&in_transaction(0, 0, 1), AppendOrigin::Replication, TransactionCheck::EpochOnly);
+            assert_eq!(replicated, Ok(BatchCheck::New), "a follower should store whatever its leader has stored");
+        }
+    }
+}
+
+#[test]
 fn sequence_numbers_wrap() {
     let mut state = Producers::starting_at(Offset(10));
     assert_eq!(

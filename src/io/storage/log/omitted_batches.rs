@@ -3,7 +3,7 @@
 //! its epoch and send the batch again, which would duplicate it.
 
 use std::io;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 
 use model::{Offset, ProducerEpoch, ProducerId, Sequence};
 use replication::producers::BatchMetadata;
@@ -20,12 +20,12 @@ const SEARCHED_BYTES: u64 = 32 << 20;
 impl Log {
     /// Returns the stored batch of which `retry` is a copy. The caller holds the writer lock.
     pub(super) fn find_omitted(&self, retry: &BatchInfo) -> io::Result<Option<BatchMetadata>> {
-        let Some(below) = self.producers.lock().omitted_below(retry) else { return Ok(None) };
+        let Some(offsets) = self.producers.lock().omitted_within(retry) else { return Ok(None) };
         let segments = self.view.segments();
         let mut budget = SEARCHED_BYTES;
-        for segment in segments[..=index_of(&segments, below)].iter().rev() {
-            let found = unless_corrupt(search(segment, retry, below, &mut budget))?.flatten();
-            if found.is_some() || budget == 0 {
+        for segment in segments[..=index_of(&segments, offsets.end)].iter().rev() {
+            let found = unless_corrupt(search(segment, retry, &offsets, &mut budget))?.flatten();
+            if found.is_some() || budget == 0 || segment.base <= offsets.start {
                 return Ok(found);
             }
         }
@@ -33,18 +33,23 @@ impl Log {
     }
 }
 
-/// Searches `segment` for the original of `retry`, in the last `budget` bytes before the offset `below`. Subtracts the
-/// size of that range from `budget`.
-fn search(segment: &Segment, retry: &BatchInfo, below: Offset, budget: &mut u64) -> io::Result<Option<BatchMetadata>> {
+/// Searches `segment` for the original of `retry`, which must lie in `offsets`. Reads only the last `budget` bytes
+/// before the end of `offsets`, and subtracts the size of that range from `budget`.
+fn search(
+    segment: &Segment,
+    retry: &BatchInfo,
+    offsets: &Range<Offset>,
+    budget: &mut u64,
+) -> io::Result<Option<BatchMetadata>> {
     let file = segment.file_uncached()?;
     let size = segment.size();
-    let limit = segment.find(&file, below, size)?.map_or(size, |header| header.position);
+    let limit = segment.find(&file, offsets.end, size)?.map_or(size, |header| header.position);
     let length = limit.min(*budget);
     *budget -= length;
     let mut found = None;
     scan::batches(&file, segment.boundary_before(limit - length)?, limit, |_, batch| {
         let is_same = BatchInfo::of(&batch, 0).is_ok_and(|stored| identity(&stored) == identity(retry));
-        if !is_same || batch.check_crc().is_err() {
+        if !is_same || !offsets.contains(&batch.base_offset()) || batch.check_crc().is_err() {
             return Ok(ControlFlow::Continue(()));
         }
         found = Some(BatchMetadata {

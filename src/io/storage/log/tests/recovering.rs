@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use host::fs::File;
-use model::{ErrorCode, Offset, ProducerId, TopicPartition};
+use model::{ErrorCode, LeaderEpoch, Offset, ProducerId, TopicPartition};
 
+use super::keyed;
 use super::kit::*;
 use crate::checkpoints::{self, DirCheckpoints};
 use crate::log::{Log, LogConfig, OpenError, OpenOptions};
@@ -111,6 +112,56 @@ fn a_retry_is_recognized_although_kafkas_snapshot_omits_its_batch() {
         assert_eq!(send(&log, 1, first + 1), Err(ErrorCode::OutOfOrderSequenceNumber));
         assert_eq!(send(&log, 2, sequence(3)), Err(ErrorCode::OutOfOrderSequenceNumber));
         assert_eq!(send(&log, 1, sequence(5)), Ok((false, Offset(160))));
+    }
+}
+
+/// Sends a batch with one record in a transaction of producer 9. Returns the offset in the response.
+fn send_in_transaction(log: &Log, epoch: LeaderEpoch, sequence: i32) -> Result<i64, ErrorCode> {
+    let sent = check(batch(&["x"], NOW, keyed::in_transaction(9, sequence)));
+    let appended = log.append_as_leader(&sent, epoch, NOW).map_err(|error| error.code())?;
+    Ok(appended.first_offset.0)
+}
+
+#[test]
+fn only_the_open_transaction_has_retries_after_a_restart_or_a_change_of_leader() {
+    const REFUSED: Result<i64, ErrorCode> = Err(ErrorCode::OutOfOrderSequenceNumber);
+    // Each case has the number of batches in the open transaction, and the responses to the sequence numbers from 0 on.
+    // The last sequence number is a new one.
+    let cases: [(i32, &[_]); 2] =
+        [(0, &[REFUSED, REFUSED, Ok(3)]), (3, &[REFUSED, REFUSED, Ok(3), Ok(4), Ok(5), Ok(6)])];
+    for (open, expected) in cases {
+        for event in ["crash", "stop", "Kafka's stop", "change of leader"] {
+            let (dir, follower_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+            let log = unclean(&dir, small());
+            for sequence in 0..2 + open {
+                send_in_transaction(&log, EPOCH, sequence).unwrap();
+                if sequence == 1 {
+                    keyed::end(&log, 9, false);
+                }
+            }
+            let log = match event {
+                "crash" => {
+                    drop(log);
+                    unclean(&dir, small())
+                }
+                "change of leader" => {
+                    let follower = unclean(&follower_dir, small());
+                    let fetched = log.read(Offset(0), 1 << 20, log.end_offset(), true).unwrap().read_all().unwrap();
+                    follower.append_as_follower(&fetched, EPOCH, NOW).unwrap();
+                    follower
+                }
+                _ => {
+                    log.close().unwrap();
+                    if event == "Kafka's stop" {
+                        let path = dir.path().join(format!("{:020}.snapshot", log.end_offset().0));
+                        host::fs::write_whole(&path, &as_kafka_writes(&host::fs::read(&path).unwrap())).unwrap();
+                    }
+                    clean(&dir, small())
+                }
+            };
+            let responses = (0..=2 + open).map(|sequence| send_in_transaction(&log, LeaderEpoch(1), sequence));
+            assert_eq!(Vec::from_iter(responses), expected, "{event}");
+        }
     }
 }
 
