@@ -86,6 +86,13 @@ fn parse_record(line: &str, normalizer: &mut Normalizer) -> Result<OffsetsRecord
 fn strip_volatile(value: &mut Value) {
     match value {
         Value::Object(fields) => {
+            // If a downgraded group has to rebalance, Ottla stores it without a leader. Both brokers then load the
+            // group with its first member as the leader, which is the one that Apache Kafka stores.
+            if fields.get("leader") == Some(&Value::Null)
+                && let Some(first) = fields.get("members").and_then(|members| members.pointer("/0/memberId")).cloned()
+            {
+                fields.insert("leader".to_owned(), first);
+            }
             for (name, value) in fields.iter_mut() {
                 // Keep 0 and -1, which mean that the field is unset.
                 if VOLATILE_FIELDS.contains(&name.as_str()) && value.as_i64().is_some_and(|it| it != 0 && it != -1) {

@@ -59,17 +59,25 @@ impl Groups {
     }
 
     /// Completes the downgrade of a consumer group: installs the classic group, writes its record and starts the
-    /// members' sessions. If `rebalance` is true, the members have to rejoin.
+    /// members' sessions. The members have to rejoin if `rebalance` is true, or if they do not all use the protocol
+    /// that the classic group has selected.
     pub(crate) fn install_classic_group(
         &mut self,
         now: Timestamp,
-        group: Box<ClassicGroup>,
+        mut group: Box<ClassicGroup>,
         rebalance: bool,
         out: &mut Decision,
     ) {
         let id = group.id.clone();
         self.timers.cancel_all(&id);
         self.forget(&id);
+        // The consumer group has told each member to use its own first protocol, and its SyncGroup will name that one.
+        let uses_selected = |member: &Member| member.protocols.first().map(|it| &it.name) == group.protocol.as_ref();
+        let rebalance = rebalance || !group.members.values().all(uses_selected);
+        if rebalance {
+            // The rebalance elects a leader. Until then, the record shows that a rebalance is due (`load.rs`).
+            group.leader = None;
+        }
         out.records.push(group.record(|member| member.assignment.clone()));
         self.classic_groups.insert(id.clone(), group);
         self.with_classic(now, &id, out, |group, ctx| {

@@ -17,6 +17,8 @@ pub(crate) struct Member {
     pub(crate) session_timeout_ms: i32,
     /// The supported protocols in the order of preference, without duplicates.
     pub(crate) protocols: Vec<Protocol>,
+    /// The member's part of the last assignment. It is kept through rebalances, because a cooperative member goes on
+    /// reading its partitions, and an upgrade must not give them to another member (KAFKA-21645).
     pub(crate) assignment: Bytes,
     /// The parked JoinGroup request, until the join phase ends.
     pub(crate) join: Option<ReplyTo<JoinGroup>>,
@@ -90,8 +92,8 @@ impl Member {
         JoinedMember { member: self.id.to_string(), instance: self.instance.clone(), metadata: self.metadata(protocol) }
     }
 
-    /// Describes the member for DescribeGroups. `protocol` is given only for stable groups; without it the metadata is
-    /// empty.
+    /// Describes the member for DescribeGroups. `protocol` is given only for stable groups; without it the metadata and
+    /// the assignment are empty. During a rebalance, the member may have revoked its last assignment (KAFKA-21648).
     pub(crate) fn describe(&self, protocol: Option<&str>) -> DescribedMember {
         DescribedMember {
             member: self.id.to_string(),
@@ -99,7 +101,7 @@ impl Member {
             client_id: self.client_id.clone(),
             client_host: self.client_host.clone(),
             metadata: protocol.map(|_| self.metadata(protocol)).unwrap_or_default(),
-            assignment: self.assignment.clone(),
+            assignment: if protocol.is_some() { self.assignment.clone() } else { Bytes::new() },
         }
     }
 }

@@ -54,7 +54,7 @@ impl ClassicGroup {
     /// with an initial delay, so that more members can join (KIP-134).
     pub(super) fn prepare_rebalance(&mut self, ctx: &mut GroupContext<'_>) {
         if self.state == GroupState::CompletingRebalance {
-            self.reset_assignments(ctx, ErrorCode::RebalanceInProgress);
+            self.respond_to_syncs(ctx, ErrorCode::RebalanceInProgress);
         }
         self.pending_sync.clear();
         ctx.timers.cancel(&self.id, Timer::Sync);

@@ -49,11 +49,7 @@ impl Groups {
 impl ClassicGroup {
     fn sync(&mut self, ctx: &mut GroupContext<'_>, to: ReplyTo<SyncGroup>, request: SyncGroup) {
         let id = request.member.as_str();
-        let error = match self.check_sync(&request) {
-            Err(error) => error,
-            Ok(()) if self.state == GroupState::PreparingRebalance => ErrorCode::RebalanceInProgress,
-            Ok(()) => ErrorCode::None,
-        };
+        let error = self.check_sync(&request).err().unwrap_or(ErrorCode::None);
         let Some(member) = self.members.get_mut(id).filter(|_| error == ErrorCode::None) else {
             ctx.respond(to, SyncGroupResult::failed(error));
             return;
@@ -85,6 +81,11 @@ impl ClassicGroup {
         if request.generation != self.generation {
             return Err(ErrorCode::IllegalGeneration);
         }
+        // Check this before the protocol. Just after a downgrade, a member may name the protocol that the consumer
+        // group told it to use. It has to rejoin, and INCONSISTENT_GROUP_PROTOCOL would be fatal for it.
+        if self.state == GroupState::PreparingRebalance {
+            return Err(ErrorCode::RebalanceInProgress);
+        }
         let differ = |a: &Option<String>, b: &Option<String>| a.is_some() && b.is_some() && a != b;
         if differ(&request.protocol_type, &self.protocol_type) || differ(&request.protocol_name, &self.protocol) {
             return Err(ErrorCode::InconsistentGroupProtocol);
@@ -96,37 +97,29 @@ impl ClassicGroup {
     /// the leader omitted receives an empty assignment.
     fn assign(&mut self, ctx: &mut GroupContext<'_>, assignments: Vec<(String, Bytes)>) {
         let mut by_member: BTreeMap<String, Bytes> = assignments.collect_map();
+        let record = self.record(|member| by_member.get(&*member.id).cloned().unwrap_or_default());
+        if !ctx.fits_in_batch(&record) {
+            self.restart_rebalance(ctx, ErrorCode::UnknownServerError);
+            return;
+        }
         for member in self.members.values_mut() {
             member.assignment = by_member.remove(&*member.id).unwrap_or_default();
         }
-        let record = self.record(|member| member.assignment.clone());
-        if ctx.fits_in_batch(&record) {
-            ctx.out.records.push(record);
-            self.respond_to_syncs(ctx, ErrorCode::None);
-            self.transition_to(GroupState::Stable, ctx.out.wall);
-        } else {
-            self.restart_rebalance(ctx, ErrorCode::UnknownServerError);
-        }
+        ctx.out.records.push(record);
+        self.respond_to_syncs(ctx, ErrorCode::None);
+        self.transition_to(GroupState::Stable, ctx.out.wall);
     }
 
     /// Starts a new rebalance because the assignment could not be written. Parked SyncGroup requests (those still
     /// waiting for a response) fail with `error`.
     fn restart_rebalance(&mut self, ctx: &mut GroupContext<'_>, error: ErrorCode) {
         ctx.out.explain(&self.id, NO_MEMBER, "rebalances again: the assignment could not be written");
-        self.reset_assignments(ctx, error);
+        self.respond_to_syncs(ctx, error);
         self.prepare_rebalance(ctx);
     }
 
-    /// Clears all assignments. Waiting SyncGroup requests fail with `error`.
-    pub(super) fn reset_assignments(&mut self, ctx: &mut GroupContext<'_>, error: ErrorCode) {
-        for member in self.members.values_mut() {
-            member.assignment = Bytes::new();
-        }
-        self.respond_to_syncs(ctx, error);
-    }
-
     /// Responds to all waiting SyncGroup requests and restarts those members' session timeouts.
-    fn respond_to_syncs(&mut self, ctx: &mut GroupContext<'_>, error: ErrorCode) {
+    pub(super) fn respond_to_syncs(&mut self, ctx: &mut GroupContext<'_>, error: ErrorCode) {
         let mut waiting = Vec::new();
         for member in self.members.values_mut() {
             waiting.extend(member.sync.take().map(|token| (token, member.id.clone(), member.assignment.clone())));

@@ -36,15 +36,21 @@ impl Groups {
         }
         let differs =
             |requested: &Option<String>, known: &str| requested.as_deref().is_some_and(|requested| requested != known);
-        if differs(&request.protocol_type, "consumer") || differs(&request.protocol_name, &protocol.name) {
-            return Err(ErrorCode::InconsistentGroupProtocol);
-        }
+        let is_inconsistent =
+            differs(&request.protocol_type, "consumer") || differs(&request.protocol_name, &protocol.name);
         let id = request.group.as_str().into();
         // Make the member rejoin if its epoch is older than that of the target assignment. Do not interrupt a member
-        // that is revoking partitions: it rejoins anyway once it has revoked them.
-        if group.assignment_epoch > member.epoch && member.state != MemberState::UnrevokedPartitions {
+        // that is revoking partitions, unless it cannot be served: it rejoins anyway once it has revoked them.
+        //
+        // Check this before the protocol. The group may have been converted since it told the member which protocol to
+        // use, and INCONSISTENT_GROUP_PROTOCOL would be fatal for the member.
+        let may_revoke_first = member.state == MemberState::UnrevokedPartitions && !is_inconsistent;
+        if group.assignment_epoch > member.epoch && !may_revoke_first {
             self.start_rejoin_timer(now, &id, &member);
             return Err(ErrorCode::RebalanceInProgress);
+        }
+        if is_inconsistent {
+            return Err(ErrorCode::InconsistentGroupProtocol);
         }
         let assigned = without_epochs(&member.assigned);
         let assignment = embedded::write_assignment(&assigned, &protocol.metadata, &self.cluster);

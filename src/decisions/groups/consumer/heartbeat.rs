@@ -11,7 +11,6 @@ use super::group::ConsumerGroup;
 use super::member::Member;
 use super::partitions::{Partitions, without_epochs};
 use super::records::Draft;
-use crate::classic::GroupState;
 use crate::modern::{self, LEAVE, ModernGroup, STATIC_LEAVE, check_instance_id, require_static, unknown_member};
 use crate::{ConsumerGroupHeartbeat, Decision, Groups, State};
 
@@ -74,13 +73,9 @@ impl Groups {
         let assignor_changed = updated.assignor != member.assignor
             && before.preferred_assignor().unwrap_or(default_assignor)
                 != draft.group.preferred_assignor().unwrap_or(default_assignor);
-        // If a classic group is upgraded in the middle of a rebalance, it still needs a new assignment.
-        let was_rebalancing = self.classic_group(&draft.id).is_some_and(|classic| {
-            matches!(classic.state, GroupState::PreparingRebalance | GroupState::CompletingRebalance)
-        });
         // Bump the group epoch if the subscription or the group's assignor has changed (KAFKA-20434). A new regular
         // expression counts as a change only once we know which topics it matches.
-        self.refresh_group_epoch(&mut draft, names_changed || regex.resolved || assignor_changed || was_rebalancing);
+        self.refresh_group_epoch(&mut draft, names_changed || regex.resolved || assignor_changed);
         // 2. Compute the target assignment, if there is none for this epoch.
         self.update_target(out.wall, &mut draft);
         // 3. Reconcile the member's assignment with its target assignment.

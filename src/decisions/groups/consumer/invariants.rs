@@ -1,8 +1,8 @@
 //! The invariants of consumer groups, as debug assertions.
 //!
 //! The assertions check only that each step of this coordinator preserves the invariants. They cannot assume that a
-//! group was consistent to begin with: a loaded group may lack records that compaction has removed, and an upgraded
-//! group starts with whatever its classic leader assigned.
+//! group was consistent to begin with: a loaded group may lack records that compaction has removed, and Kafka 4.4.0
+//! upgrades a group with whatever its classic leader assigned.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -3,6 +3,12 @@
 //! A classic group is converted to a consumer group when a member joins with the consumer protocol. The existing
 //! members keep using the classic protocol. When the last member that uses the consumer protocol leaves, the group is
 //! converted back.
+//!
+//! A conversion can come in any phase of a rebalance. It must not give a partition a second owner, so it hands on what
+//! each member may still be reading, and not what the member was going to get (`owners`). It must not leave a partition
+//! without an owner either, so the new group starts with a rebalance unless the old one had nothing left to do.
+
+mod owners;
 
 use std::sync::Arc;
 
@@ -13,13 +19,13 @@ use super::ApiError;
 use super::embedded::{self, UnreadableAssignment};
 use super::group::ConsumerGroup;
 use super::member::Member;
-use super::partitions::{Partitions, with_epoch};
+use super::partitions::{with_epoch, without_epochs};
 use super::records::Draft;
-use crate::classic::ClassicGroup;
+use crate::classic::{ClassicGroup, GroupState};
 use crate::history::NO_MEMBER;
-use crate::modern::MemberState;
 use crate::records::{ClassicMemberMetadata, ClassicProtocol, GroupMetadataKey};
 use crate::{Decision, GroupId, Groups, MemberId, Record};
+use owners::Owners;
 
 impl Groups {
     /// Prepares the conversion of a classic group to a consumer group. Returns a [`Draft`], which holds the new group
@@ -36,15 +42,21 @@ impl Groups {
             return Err(ApiError::code(ErrorCode::UnknownServerError)); // The members' records would not fit in a batch.
         }
         let members = group.members.values().map(|member| self.to_consumer_member(group, member));
-        let members = members.collect::<Result<Vec<_>, _>>()?;
+        let mut members = members.collect::<Result<Vec<_>, _>>()?;
+        let is_assignment_complete = Owners::settle(&mut members, &self.cluster);
         let generation = group.generation;
+        // The members already know the generation, so it becomes their epoch and that of the target assignment. A
+        // higher group epoch makes the coordinator compute a new target. The joining member may not bump the epoch
+        // itself, for example if it replaces a static member (KAFKA-21684).
+        let needs_new_target = group.state != GroupState::Stable || !is_assignment_complete;
+        let epoch = if needs_new_target { generation.saturating_add(1) } else { generation };
         draft.explain(NO_MEMBER, "became a consumer group: a member uses the consumer protocol");
-        members.iter().for_each(|(member, _)| draft.write_metadata(member));
+        members.iter().for_each(|member| draft.write_metadata(member));
         let hash = self.metadata_hash(draft.group.topics().keys());
-        draft.write_epoch(generation, hash);
-        members.iter().for_each(|(member, target)| draft.write_target(&member.id, target));
+        draft.write_epoch(epoch, hash);
+        members.iter().for_each(|member| draft.write_target(&member.id, &without_epochs(&member.assigned)));
         draft.write_target_epoch(generation, Timestamp(0));
-        members.iter().for_each(|(member, _)| draft.write_assignment(member));
+        members.iter().for_each(|member| draft.write_assignment(member));
         Ok(draft)
     }
 
@@ -61,12 +73,10 @@ impl Groups {
         Err(cannot_upgrade(&group.id, why))
     }
 
-    /// Converts a member of a classic group. Also returns its target assignment, which equals its current assignment.
-    fn to_consumer_member(
-        &self,
-        group: &ClassicGroup,
-        member: &crate::classic::Member,
-    ) -> Result<(Member, Partitions), ApiError> {
+    /// Converts a member of a classic group. The result lists all partitions that the member may be reading: its last
+    /// assignment in `assigned`, and those that its last JoinGroup reported as owned in `revoking`. The lists may
+    /// overlap, also between members, until [`Owners::settle`] has run.
+    fn to_consumer_member(&self, group: &ClassicGroup, member: &crate::classic::Member) -> Result<Member, ApiError> {
         let cannot = |why| cannot_upgrade(&group.id, why);
         let malformed = || cannot("the embedded consumer protocol is malformed");
         let assigned = embedded::assignment(&member.assignment, &self.cluster).map_err(|why| match why {
@@ -76,24 +86,29 @@ impl Groups {
                  assignor before re-attempting the upgrade",
             ),
         })?;
-        // Use the member's preferred protocol. During a rebalance, the group may have selected no protocol yet, or one
-        // that a new member does not support (KAFKA-21467).
-        let preferred = member.protocols.first().ok_or_else(malformed)?;
-        let subscription = embedded::subscription(&preferred.metadata, &self.cluster).ok_or_else(malformed)?;
         let protocols = member.protocols.iter().map(|it| ClassicProtocol {
             name: it.name.clone(),
             metadata: it.metadata.clone(),
             ..Default::default()
         });
+        let mut protocols: Vec<_> = protocols.collect();
+        // A consumer group expects a member's SyncGroup to name the member's first protocol, but the classic group has
+        // told the member to use the selected one. So put that one first (KAFKA-21719). During a rebalance, the group
+        // may have selected no protocol yet, or one that a new member does not support (KAFKA-21467).
+        if let Some(selected) = protocols.iter().position(|it| Some(&it.name) == group.protocol.as_ref()) {
+            let selected = protocols.remove(selected);
+            protocols.insert(0, selected);
+        }
+        let first = protocols.first().ok_or_else(malformed)?;
+        let subscription = embedded::subscription(&first.metadata, &self.cluster).ok_or_else(malformed)?;
         let classic = ClassicMemberMetadata {
             session_timeout_ms: member.session_timeout_ms,
-            supported_protocols: protocols.collect(),
+            supported_protocols: protocols,
             ..Default::default()
         };
-        let upgraded = Member {
+        Ok(Member {
             epoch: group.generation,
             previous_epoch: group.generation,
-            state: MemberState::Stable,
             instance: member.instance.as_deref().map(Arc::from),
             rack: subscription.rack,
             rebalance_timeout_ms: member.rebalance_timeout_ms,
@@ -101,10 +116,10 @@ impl Groups {
             client_host: member.client_host.clone(),
             topics: Arc::new(subscription.topics.collect_set()),
             assigned: Arc::new(with_epoch(&assigned, group.generation)),
+            revoking: with_epoch(&subscription.owned, group.generation),
             classic: Some(classic),
             ..Member::new(member.id.clone())
-        };
-        Ok((upgraded, assigned))
+        })
     }
 
     /// Returns true if the group can be converted to a classic group once the `leaving` members are gone. At least one
@@ -121,8 +136,11 @@ impl Groups {
         self.settings.consumer.migration.downgrade && members as i64 <= i64::from(self.settings.max_size)
     }
 
-    /// Builds the classic group that a consumer group becomes, giving each member its target assignment. Returns `None`
-    /// if an assignment cannot be encoded or the group's record would not fit in a batch.
+    /// Builds the classic group that a consumer group becomes. Returns `None` if an assignment cannot be encoded or the
+    /// group's record would not fit in a batch.
+    ///
+    /// Each member keeps its current assignment. Its target may hold partitions that another member still reads, and
+    /// another upgrade would take that target for what the member owns.
     pub(crate) fn build_downgraded_group(
         &mut self,
         now: Timestamp,
@@ -134,7 +152,8 @@ impl Groups {
     ) -> Option<Box<ClassicGroup>> {
         let members = group.members().filter(|member| !leaving.contains(&member.id)).map(|member| &**member);
         let assignment = |member: &MemberId, metadata: &_| {
-            embedded::write_assignment(&group.target(member), metadata, &self.cluster)
+            let assigned = without_epochs(&group.member(member)?.assigned);
+            embedded::write_assignment(&assigned, metadata, &self.cluster)
         };
         let classic_group = self.build_classic_group(out.wall, id, generation, members, assignment)?;
         self.classic_record_fits(now, &classic_group, out).then_some(classic_group)

@@ -11,7 +11,7 @@ use crate::consumer::group::ConsumerGroup;
 use crate::consumer::heartbeat::replace_static_member;
 use crate::consumer::member::Member;
 use crate::consumer::records::Draft;
-use crate::modern::{check_instance_id, require_static};
+use crate::modern::{GroupState, check_instance_id, require_static};
 use crate::records::{ClassicMemberMetadata, ClassicProtocol};
 use crate::{Decision, Groups, JoinGroup, JoinGroupResult, Timer};
 
@@ -100,11 +100,10 @@ impl Groups {
         let changed = names_changed || regex.changed;
         self.refresh_group_epoch(&mut draft, changed);
 
-        let skip_rebalance = downgrade && draft.group.assignment_epoch >= draft.group.epoch;
         if !downgrade {
             self.update_target(out.wall, &mut draft);
         }
-        if !downgrade || skip_rebalance {
+        if !downgrade || draft.group.assignment_epoch >= draft.group.epoch {
             updated = self.reconcile_member(now, &mut draft, updated, changed, Some(&subscription.owned))?;
         }
         let joined = JoinGroupResult {
@@ -117,7 +116,9 @@ impl Groups {
         if downgrade {
             let classic_group = self.build_downgraded_group(now, &draft.id, before.epoch, &draft.group, &[], out);
             let classic_group = classic_group.ok_or(ApiError::code(ErrorCode::GroupIdNotFound))?;
-            self.downgrade(now, draft, classic_group, !skip_rebalance, out);
+            // A stable classic group would never give a member the partitions that the member is still waiting for.
+            let rebalance = draft.group.state() != GroupState::Stable;
+            self.downgrade(now, draft, classic_group, rebalance, out);
             return Ok(joined);
         }
         // Do not resolve the group's regular expressions to topics here. A later ConsumerGroupHeartbeat does that.

@@ -1,7 +1,10 @@
 //! Groups with members of both protocols, under each `group.consumer.migration.policy`. In these tests, a "consumer" is
 //! a member that uses the consumer protocol (KIP-848), as opposed to a classic member.
 
+mod clients;
 mod joins;
+mod owners;
+mod random;
 mod rejected;
 
 use bytes::Bytes;
@@ -311,25 +314,25 @@ fn an_upgrade_answers_parked_joins_with_rebalance_in_progress() {
         + delete classic group
         + write member a
         + write member b
-        + write group epoch 1
+        + write group epoch 2
         + write target of a: [0, 1, 2, 3]
         + write target of b: []
         + write target epoch 1
         + write a at epoch 1: assigned [0, 1, 2, 3], revoking []
         + write b at epoch 1: assigned [], revoking []
         + write member c
-        + write group epoch 2
+        + write group epoch 3
         + write target of a: [0, 1]
         + write target of b: [2]
         + write target of c: [3]
-        + write target epoch 2
-        + write c at epoch 2: assigned [], revoking []
+        + write target epoch 3
+        + write c at epoch 3: assigned [], revoking []
         < 2 REBALANCE_IN_PROGRESS
-        < 3 epoch 2, assigned []
+        < 3 epoch 3, assigned []
         > b joins as a classic member
-        + write b at epoch 2: assigned [], revoking []
-        < 2 generation 2
-        = consumer group, Reconciling, epoch 2: a (classic) at epoch 1: assigned [0, 1, 2, 3]; b (classic) at epoch 2: assigned []; c (consumer) at epoch 2: assigned []
+        + write b at epoch 3: assigned [], revoking []
+        < 2 generation 3
+        = consumer group, Reconciling, epoch 3: a (classic) at epoch 1: assigned [0, 1, 2, 3]; b (classic) at epoch 3: assigned []; c (consumer) at epoch 3: assigned []
     "#]]);
 }
 

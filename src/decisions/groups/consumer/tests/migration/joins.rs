@@ -18,9 +18,9 @@ fn in_first_rebalance() -> Scenario {
 fn a_consumer_joins_a_classic_group_in_its_first_rebalance() {
     let mut scenario = in_first_rebalance();
     let joined = scenario.kit.beat(join("c", &["a"])).unwrap();
-    assert_eq!((joined.epoch, count(&joined)), (1, 2));
+    assert_eq!((joined.epoch, count(&joined)), (2, 2));
     scenario.joins(1, "a", &[]);
-    scenario.syncs(1, "a", 1, &[]);
+    scenario.syncs(1, "a", 2, &[]);
     assert!(scenario.text.contains("< 1 assigned ["), "{}", scenario.text);
     let group = scenario.kit.group().unwrap();
     assert_eq!(held(&group.member(&id("a")).unwrap().assigned).len(), 2);
