@@ -142,6 +142,14 @@ fn attempt(node: &NodeConfig, kind: &str, name: &str, changes: &str) -> Result<(
     }
 }
 
+/// KAFKA-21041.
+#[test]
+fn a_pattern_for_clients_may_contain_equals_signs() {
+    let attempt = |change| attempt(&node(), "CLIENT_METRICS", "m", change);
+    assert!(attempt("match=client_id=team=billing.*").is_ok());
+    assert!(attempt("match=team=client_id=billing").is_err());
+}
+
 #[test]
 fn invalid_changes_are_rejected_with_kafkas_messages() {
     let node = node();

@@ -33,9 +33,11 @@ pub fn validate_client_metrics_configs(configs: &Settings) -> Result<(), AlterCo
     for pattern in resolved.list("match") {
         let illegal =
             |more: &str| AlterConfigError::config(format!("Illegal client matching pattern: {pattern}{more}"));
-        let [name, value] = pattern.split('=').map(str::trim).collect::<Vec<_>>()[..] else { return Err(illegal("")) };
+        // The regular expression may contain more equals signs (KAFKA-21041).
+        let Some((name, value)) = pattern.split_once('=') else { return Err(illegal("")) };
+        let value = value.trim();
         match Pattern::new(value) {
-            Ok(_) if MATCHED.contains(&name) && !value.is_empty() => {}
+            Ok(_) if MATCHED.contains(&name.trim()) && !value.is_empty() => {}
             Ok(_) | Err(Error::Invalid(_)) => return Err(illegal("")),
             Err(error) => return Err(illegal(&format!(": {error}"))),
         }
