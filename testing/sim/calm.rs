@@ -35,6 +35,10 @@ pub fn run(cluster: &mut Cluster, clients: &Arc<Clients>) -> Result<usize, Viola
     cluster.wait("a client is stuck", LIMIT_MS, |_| clients.unfinished())?;
     cluster.wait("the cluster does not settle", LIMIT_MS, unsettled)?;
     cluster.wait(HELD, LIMIT_MS, held_stable_offset)?;
+    if cluster.shape.has_throttled_move {
+        clients.move_under_throttle(cluster);
+        cluster.wait("a client is stuck", LIMIT_MS, |_| clients.unfinished())?;
+    }
     clients.read_everything(cluster);
     cluster.wait("a record cannot be read", LIMIT_MS, |_| clients.unfinished().or_else(|| clients.unread()))?;
     cluster.wait("the cluster does not settle", LIMIT_MS, unsettled)?;

@@ -16,6 +16,7 @@ mod registrar;
 mod resuming_group;
 mod session;
 mod share_member;
+mod throttled_move;
 mod transactional;
 mod trimmer;
 mod waits;
@@ -197,6 +198,12 @@ impl Clients {
             transactional::read_offsets(&mut client).await;
             group::check_offsets(&mut client).await;
         });
+    }
+
+    /// Starts to move a topic of its own under a throttle. The cluster must be healthy.
+    pub fn move_under_throttle(self: &Arc<Self>, cluster: &mut Cluster) {
+        let machine = &cluster.add_client_machine("mover");
+        self.spawn(machine, "mover".to_owned(), self.journal.now_ms(), throttled_move::run);
     }
 
     /// Starts the destination's operator. `others` are the source's clients.

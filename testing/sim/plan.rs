@@ -74,6 +74,8 @@ pub struct Shape {
     pub has_only_planned_changes: bool,
     /// True if the healed cluster goes through a [full stop](crate::full_stop::rehearse).
     pub has_full_stop: bool,
+    /// True if the healed cluster moves a topic under a throttle, while a client times its writes.
+    pub has_throttled_move: bool,
     /// The node on which all faults fall, in a run that is a [siege](crate::siege).
     pub outcast: Option<i32>,
     /// True if disks [damage](crate::rot) what they have synced.
@@ -242,6 +244,7 @@ impl Shape {
             crashes,
             has_only_planned_changes: false,
             has_full_stop: false,
+            has_throttled_move: false,
             outcast,
             has_rot,
             max_open_files: dice.pick(&[48, 4_096, 4_096]),
@@ -274,7 +277,8 @@ impl fmt::Display for Shape {
         let racks = if self.has_racks { ", racks" } else { "" };
         let planned = if self.has_only_planned_changes { ", only planned changes" } else { "" };
         let full_stop = if self.has_full_stop { ", a full stop" } else { "" };
-        writeln!(f, "  {partitions} partitions{tiers}{racks}, crashes: {crashes:?}{planned}{full_stop}")?;
+        let throttled = if self.has_throttled_move { ", a throttled move" } else { "" };
+        writeln!(f, "  {partitions} partitions{tiers}{racks}, crashes: {crashes:?}{planned}{full_stop}{throttled}")?;
         writeln!(f, "  {:?}, {:?}", self.replication, self.cleanup)?;
         writeln!(f, "  outcast: {:?}, open files: {}", self.outcast, self.max_open_files)?;
         let settings = self.settings.iter().map(|(key, value)| format!("{key}={value}"));

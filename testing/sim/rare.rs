@@ -80,6 +80,7 @@ events! {
     BehindLogStart "a follower is outside of its leader's log", logged "the follower's log end offset is outside";
     Compacted "a log is compacted", logged "compacted a log";
     Reassigned "a reassignment removes a replica", logged "replica removed after a reassignment";
+    ThrottledMoveEnds "a move ends while another waits for the throttle";
     MovedLogDir "a replica moves to another log directory", logged "the replica has moved";
     TopicDeleted "a topic is deleted", logged "topic deleted";
     SegmentCopied "a segment is copied to the store", logged "copied a segment to the store";

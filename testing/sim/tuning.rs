@@ -59,6 +59,7 @@ pub fn tune(dice: &mut Dice, shape: &mut Shape) {
     }
     // A last leader that stays down loses records with acks=1, which the runs without crashes forbid.
     shape.has_full_stop = shape.crashes != Crashes::Never && shape.replication.has_second_copy() && dice.one_in(4);
+    shape.has_throttled_move = dice.one_in(5);
 }
 
 /// Makes a run one of planned changes. Its followers lag by a tenth of a second, so that a new leader would often lack

@@ -32,6 +32,20 @@ pub const BUGS: &[Bug] = &[
         finder: Finder::Cluster("before its commit"),
     },
     Bug {
+        name: "throttle-holds-the-isr",
+        file: "src/node/replicas/fetchers/fetcher_task.rs",
+        sound: "has_this_rate && partition.membership() != Membership::InSync",
+        broken: "has_this_rate && (PLANTED || partition.membership() != Membership::InSync)",
+        finder: Finder::Cluster("a write waits for a throttle"),
+    },
+    Bug {
+        name: "commit-outlives-its-records",
+        file: "src/node/broker/own_logs.rs",
+        sound: "let (_, end) = log.end_offset_for_epoch(epoch);",
+        broken: "if PLANTED { return None; } let (_, end) = log.end_offset_for_epoch(epoch);",
+        finder: Finder::Cluster("a group skips a record"),
+    },
+    Bug {
         name: "vote-not-synced",
         file: "src/node/quorum/files/quorum_state.rs",
         sound: "host::fs::write_atomically(dir.join(",

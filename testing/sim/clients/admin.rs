@@ -1,4 +1,4 @@
-//! An administrator who creates and deletes topics, moves replicas and leaders, tiers, and changes the voters.
+//! An administrator who creates and deletes topics, moves replicas and leaders, throttles, tiers, and changes the voters.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
@@ -30,6 +30,7 @@ use crate::tuning::Replication;
 const TIMEOUT_MS: i32 = 5_000;
 /// Values of `ConfigResource.Type`.
 const TOPIC_RESOURCE: i8 = 2;
+const BROKER_RESOURCE: i8 = 4;
 const GROUP_RESOURCE: i8 = 32;
 
 /// For each topic whose creation or deletion has succeeded, whether it must exist.
@@ -69,6 +70,10 @@ pub async fn run(mut client: Client) {
     // A requested change goes ahead after three seconds. If a pause or a slow disk lasts longer, it may lose records with
     // acks=1, which the runs without crashes forbid.
     let moves_leaders = shape.crashes != Crashes::Never || shape.has_only_planned_changes;
+    let throttles = moves_leaders && client.dice.one_in(3);
+    if throttles {
+        throttle(&mut client, TOPIC).await;
+    }
     for number in 0.. {
         client.pause(6_000).await;
         if client.phase() > Phase::Storm {
@@ -83,6 +88,40 @@ pub async fn run(mut client: Client) {
             _ if moves_leaders => reassign(&mut client).await,
             _ => {}
         }
+    }
+    if throttles {
+        end_throttle(&mut client).await;
+    }
+}
+
+/// Throttles all replicas of a topic, on the leaders, on the followers or on both.
+pub async fn throttle(client: &mut Client, topic: &str) {
+    let rate = client.dice.pick(&["100", "1000", "3000"]);
+    let sides = client.dice.pick(&[&["leader"][..], &["follower"], &["leader", "follower"]]);
+    client.tell(format_args!("throttles {topic} to {rate} bytes a second, on {sides:?}"));
+    for side in sides {
+        let replicas_key = format!("{side}.replication.throttled.replicas");
+        let code = configure(client, TOPIC_RESOURCE, topic, &[(&replicas_key, "*")]).await;
+        if code != 0 {
+            client.unexpected("the throttle of a topic", code);
+        }
+        set_rate(client, side, rate).await;
+    }
+}
+
+pub async fn end_throttle(client: &mut Client) {
+    client.tell(format_args!("ends the throttle"));
+    for side in ["leader", "follower"] {
+        set_rate(client, side, &i64::MAX.to_string()).await;
+    }
+}
+
+/// Sets the throttled rate of one side, for all brokers.
+async fn set_rate(client: &mut Client, side: &str, rate: &str) {
+    let key = format!("{side}.replication.throttled.rate");
+    let code = configure(client, BROKER_RESOURCE, "", &[(&key, rate)]).await;
+    if code != 0 {
+        client.unexpected("the rate of a throttle", code);
     }
 }
 
