@@ -2,6 +2,7 @@
 
 mod dead_letters;
 mod histories;
+mod log_read;
 mod partition;
 mod sessions;
 
@@ -20,7 +21,7 @@ fn offsets(range: Range<i64>) -> Range<Offset> {
 }
 
 fn batch(range: Range<i64>) -> LogBatch {
-    LogBatch { offsets: offsets(range), transaction_of: None, is_control: false, is_empty: false }
+    LogBatch { offsets: offsets(range), transaction_of: None, is_control: false, is_empty: false, is_full: true }
 }
 
 fn load(start: i64, batches: Vec<share_state::StateBatch>, rules: &Rules) -> SharePartition {

@@ -156,7 +156,8 @@ impl World {
             return self.records.move_log_start(Offset(self.log_start));
         }
         let batches = batches_of(&self.log, &wanted);
-        self.reads.push(LogRead { from: wanted.start, batches, aborted: self.aborted.clone() });
+        let end = Offset(self.log_end());
+        self.reads.push(LogRead { from: wanted.start, end, batches, aborted: self.aborted.clone() });
     }
 
     /// Acquires records of any earlier read, and returns them.

@@ -37,8 +37,8 @@ impl Queue {
 
     fn fetch(&mut self, member: &str, max_records: i64) -> Vec<(Range<i64>, i16)> {
         let Some(wanted) = self.records.wanted(max_records, &self.rules) else { return vec![] };
-        let read =
-            LogRead { from: wanted.start, batches: batches_of(&self.log, &wanted), aborted: self.aborted.clone() };
+        let batches = batches_of(&self.log, &wanted);
+        let read = LogRead { from: wanted.start, end: Offset(i64::MAX), batches, aborted: self.aborted.clone() };
         let demand =
             Demand { member: member.into(), max_records, is_strict: self.is_strict, batch_size: self.batch_size };
         let acquired = self.records.acquire(&demand, &read, self.now, &self.rules).records;

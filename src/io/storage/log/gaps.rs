@@ -4,13 +4,14 @@
 //! leaves a gap on one side, and overlaps its neighbour on the other side.
 
 use std::io;
+use std::ops::ControlFlow;
 
 use host::fs::File;
 use model::Offset;
 use model::batch::Batch;
 
-use super::error::is_corruption;
-use super::scan::BatchHeaders;
+use super::error::{corrupt, is_corruption};
+use super::scan::{self, BatchHeaders};
 use super::segment::{Segment, Tail};
 
 impl Segment {
@@ -23,6 +24,27 @@ impl Segment {
         let mut headers = self.headers(file, before.position, limit);
         while headers.next()?.is_some_and(|header| header.last_offset < offset) {}
         headers.next().map(drop)
+    }
+
+    /// Verifies the checksum of the batch that ends at `position`, where a gap follows. If damage has lowered that
+    /// batch's last offset, its last records look like a gap, and no batch overlaps another.
+    ///
+    /// # Errors
+    /// `InvalidData` if the batch is damaged.
+    pub(super) fn check_batch_before(&self, file: &File, position: u64) -> io::Result<()> {
+        let mut headers = self.headers(file, self.boundary_before(position.saturating_sub(1))?, position);
+        let mut start = position;
+        while let Some(header) = headers.next()? {
+            start = header.position;
+        }
+        let (intact_end, _) = scan::batches(file, start, position, |_, batch| {
+            batch.check_crc().map_err(corrupt)?;
+            Ok(ControlFlow::Continue(()))
+        })?;
+        if intact_end < position {
+            return Err(corrupt(format!("the batch at position {start} is damaged")));
+        }
+        Ok(())
     }
 
     /// Returns the offset after the batches that lie entirely below `offset`, and at least the base offset.

@@ -104,6 +104,7 @@ impl Slice {
             transaction_of: it.transaction_of,
             is_control: it.is_control,
             is_empty: it.is_empty,
+            is_full: it.is_full,
         };
         Boundary::collect(std::iter::from_fn(|| headers.next().transpose()).map(|header| header.map(boundary)), upto)
     }
@@ -122,6 +123,9 @@ pub struct Boundary {
     pub is_control: bool,
     /// True if the batch has no records. Compaction and skips leave such headers.
     pub is_empty: bool,
+    /// True if the header counts one record for each offset. If not, compaction has removed records from the batch, or
+    /// the header is damaged.
+    pub is_full: bool,
 }
 
 impl Boundary {
@@ -307,6 +311,9 @@ impl Log {
                 slice = slice.through_first_unusual()?;
             }
             let unchecked = if condition.is_suspect { Some(slice.position) } else { check_from(&segment, &slice) };
+            if unchecked.is_some() && first.base_offset > from {
+                segment.check_batch_before(&file, first.position)?;
+            }
             return match unchecked {
                 Some(position) => Ok(self.good_part(&segment, (size, segment_end), slice, position)?),
                 None => Ok(slice),

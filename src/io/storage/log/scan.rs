@@ -33,6 +33,8 @@ pub(super) struct BatchHeader {
     pub(super) is_control: bool,
     /// True if the batch has no records.
     pub(super) is_empty: bool,
+    /// True if the header counts one record for each offset.
+    pub(super) is_full: bool,
 }
 
 impl BatchHeader {
@@ -113,6 +115,7 @@ impl<'f> BatchHeaders<'f> {
             // miss a damaged count. It does notice a damaged length, because the next header is then in the wrong
             // place.
             is_empty: total_len == HEADER_LENGTH as u64,
+            is_full: i64::from(i32::from_be_bytes(part(&header, 57))) == i64::from(delta) + 1,
         };
         self.position = parsed.end();
         Ok(Some(parsed))

@@ -1,5 +1,7 @@
 //! Share fetches on one node: what wakes them, and what outlasts a connection or a restart.
 
+use std::os::unix::fs::FileExt;
+
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
@@ -216,6 +218,62 @@ async fn a_fetch_that_begins_at_a_marker_waits_for_its_minimum_and_does_not_get_
     worker.park(&running).await;
     produce(&running, 200).await;
     assert_eq!(worker.records().await, [(1, 201, 1)]);
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_real_gap_is_passed_over_and_a_damaged_header_is_not_believed() {
+    let dir = tempfile::tempdir().unwrap();
+    let running = start(1, &dir, &[SETTINGS, &[("ottla.read.check.max.bytes.per.second", "0")]].concat()).await;
+    let topic = create_queue(&running, &[EARLIEST]).await;
+    let replica = node(&running).replicas.partitions.get(topic, PartitionIndex(0)).unwrap();
+    let damage = |offset: i64, byte: u64, value: u8| {
+        let log = replica.log();
+        let position = log.read(Offset(offset), 1, log.end_offset(), true).unwrap().position;
+        let segments = std::fs::read_dir(log.dir()).unwrap().map(|entry| entry.unwrap().path());
+        let active = segments.filter(|path| path.extension() == Some("log".as_ref())).max().unwrap();
+        std::fs::File::options().write(true).open(active).unwrap().write_all_at(&[value], position + byte).unwrap();
+    };
+    let mut worker = Worker::new(&running, topic, "a").await;
+    for _ in 0..3 {
+        produce(&running, 3).await;
+    }
+
+    // The base offset 3 becomes 131,075. The fetches fail until the log has corrected it. A fetch reports a failed read
+    // only at the end of its wait.
+    damage(3, 5, 2);
+    worker.request.max_wait_ms = 20;
+    let begun = host::clock::monotonic();
+    let mut acquired = Vec::new();
+    while acquired.len() < 9 {
+        assert!(begun.elapsed_ms() < 20_000, "only {acquired:?} are delivered");
+        worker.send(500, &[]).await;
+        let partitions = worker.response().await.responses.into_iter().flat_map(|topic| topic.partitions);
+        for records in partitions.flat_map(|partition| partition.acquired_records) {
+            acquired.extend(records.first_offset.0..=records.last_offset.0);
+        }
+        assert!(acquired.iter().all(|offset| *offset < 9), "{acquired:?}");
+    }
+    assert_eq!(acquired, Vec::from_iter(0..9));
+
+    // The log really has no records from 9 to 19.
+    let leader_epoch = replica.leader_epoch();
+    let mut batch = BatchBuilder::new(BatchSettings { base_offset: Offset(20), leader_epoch, ..Default::default() });
+    batch.append(None, Some(b"job"), &[], model::Timestamp(1));
+    replica.log().append_as_follower(&batch.build().unwrap(), leader_epoch, host::clock::now()).unwrap();
+    produce(&running, 3).await;
+    worker.request.max_wait_ms = 20_000;
+    assert_eq!(worker.fetch(500, &[]).await, [(20, 23, 1)]);
+
+    // The batch with the offsets 24 to 26 seems to reach up to 30.
+    for _ in 0..3 {
+        produce(&running, 3).await;
+    }
+    damage(24, 26, 6);
+    worker.request.max_wait_ms = 20;
+    worker.send(1, &[]).await;
+    let partition = worker.response().await.responses.remove(0).partitions.remove(0);
+    assert!(partition.error_code != 0 && partition.acquired_records.is_empty(), "{partition:?}");
     running.stop().await.unwrap();
 }
 

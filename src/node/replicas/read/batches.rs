@@ -60,6 +60,7 @@ impl Batches {
                 transaction_of: batch.is_transactional().then(|| batch.producer_id()),
                 is_control: batch.is_control(),
                 is_empty: batch.len() == batch::HEADER_LENGTH,
+                is_full: i64::from(batch.count()) == i64::from(batch.last_offset_delta()) + 1,
             })
         });
         Boundary::collect(boundaries, upto)

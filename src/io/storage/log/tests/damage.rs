@@ -69,6 +69,17 @@ fn a_follower_stops_before_a_wrong_base_offset() {
 }
 
 #[test]
+fn a_checked_read_does_not_take_the_end_of_a_damaged_batch_for_a_gap() {
+    let original = Original::with_second_segment(&["a", "b", "c"]);
+    // The last offset delta of the batch with the offsets 6 to 8 becomes 0.
+    original.flip(2, 26, 1);
+    for from in [7, 8] {
+        original.log.read_checked(Offset(from)..original.log.end_offset(), 1000).unwrap_err();
+    }
+    assert_eq!(original.log.read_checked(Offset(9)..Offset(12), 1000).unwrap().next_offset, Offset(12));
+}
+
+#[test]
 fn recovery_ends_the_log_before_a_raised_base_offset() {
     let original = Original::new(&["a", "b"]);
     original.flip(3, 7, 5);

@@ -17,8 +17,8 @@ pub enum Search {
     Found(Located),
     /// The log has no such batch yet.
     Nothing,
-    /// The batches cannot be read right now. Either their headers are not in the page cache and too many reads are
-    /// already waiting for the disk, or remote storage has not answered yet.
+    /// The batches cannot be read right now. Their headers are not in the page cache and too many reads are already
+    /// waiting for the disk, remote storage has not answered yet, or the first batch has changed during the read.
     Busy,
 }
 
@@ -61,22 +61,26 @@ pub fn locate(
     let size = ReadSize { min_bytes: max_bytes, ..ReadSize::at_most(max_bytes) };
     let wanted = Wanted { offsets: offsets.start..end, size, with_aborted, purpose, follows_remote_read: false };
     replica.metrics.fetch_requests.increment();
+    // Remote storage returns only batches that it has checked.
+    let is_remote = offsets.start < replica.log().local_start_offset();
     let search = read_headers(replicas, replica, &wanted, offsets.end)?;
-    let Search::Found(located) = &search else { return Ok(search) };
-    if offsets.is_empty() {
+    let Search::Found(unchecked) = &search else { return Ok(search) };
+    if offsets.is_empty() || is_remote || !unchecked.read.needs_check() {
         return Ok(search);
     }
-    let begins_with_control = located.read.batches.first().is_some_and(|batch| batch.is_control);
-    let has_empty = located.read.batches.iter().any(|batch| batch.is_empty);
-    if !begins_with_control && !has_empty {
-        return Ok(search);
+    // These headers would make the group pass over offsets, so read the batches again with a check for damage. That is
+    // needed even if the first read had such a check, because the headers were read only after it.
+    let max_bytes = unchecked.places.last().map_or(0, |last| last.end);
+    let again = Wanted { size: ReadSize { max_bytes, ..size }, purpose: Purpose::Search, ..wanted };
+    let mut checked = match read_headers(replicas, replica, &again, offsets.end)? {
+        Search::Found(checked) => checked,
+        other => return Ok(other),
+    };
+    checked.read.keep_confirmed(&unchecked.read);
+    if checked.read.batches.is_empty() {
+        return Ok(Search::Busy);
     }
-    // Read the batches again, this time with a check for damage. A control batch or an empty batch is marked as done
-    // without being sent to a consumer, so no client verifies its checksum. If damage made a batch of records look like
-    // one of these, its records would be skipped unnoticed.
-    let max_bytes = located.places.last().map_or(0, |last| last.end);
-    let checked = Wanted { size: ReadSize { max_bytes, ..size }, purpose: Purpose::Search, ..wanted };
-    read_headers(replicas, replica, &checked, offsets.end)
+    Ok(Search::Found(checked))
 }
 
 /// Reads the headers of the wanted batches, up to the first batch that reaches `upto`.
@@ -95,11 +99,11 @@ fn read_headers(
     let Some(boundaries) = replicas.reads.boundaries(replica, &batches, upto)? else { return Ok(Search::Busy) };
     let split = boundaries.into_iter().map(|it| {
         let offsets = *it.offsets.start()..it.offsets.end().plus(1);
-        let Boundary { transaction_of, is_control, is_empty, bytes, .. } = it;
-        (LogBatch { offsets, transaction_of, is_control, is_empty }, bytes)
+        let Boundary { transaction_of, is_control, is_empty, is_full, bytes, .. } = it;
+        (LogBatch { offsets, transaction_of, is_control, is_empty, is_full }, bytes)
     });
     let (headers, places) = split.unzip();
-    let read = LogRead { from: wanted.offsets.start, batches: headers, aborted };
+    let read = LogRead { from: wanted.offsets.start, end: wanted.offsets.end, batches: headers, aborted };
     let has_left_records = next_offset.is_none_or(|next| next < wanted.offsets.end);
     Ok(Search::Found(Located { read, has_left_records, batches, places }))
 }
