@@ -240,6 +240,46 @@ async fn a_damaged_object_fails_only_the_reads_that_need_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_damaged_header_in_an_object_is_not_taken_for_a_gap() {
+    let tiered = Tiered::empty(None).await;
+    let replica = tiered.replica(&tiered.pair.leader);
+    let log = replica.log();
+    // Each of three segments has four batches of three records. The last segment has a real gap, at 30 and 31.
+    for bases in [[0, 3, 6, 9], [12, 15, 18, 21], [24, 27, 32, 35]] {
+        for base_offset in bases.map(Offset) {
+            let leader_epoch = replica.leader_epoch();
+            let mut batch = BatchBuilder::new(BatchSettings { base_offset, leader_epoch, ..BatchSettings::default() });
+            (0..3).for_each(|_| batch.append(None, None, &[], tiered.first_timestamp));
+            log.append_as_follower(&batch.build().unwrap(), leader_epoch, host::clock::now()).unwrap();
+        }
+        log.roll(host::clock::now()).unwrap();
+    }
+    tiered.append(38);
+    log.set_high_watermark(log.end_offset());
+    until("the segments are copied", || log.highest_remote_offset() == Offset(37)).await;
+    tiered.retain_from(Offset(38)).await;
+    let damage_second_batch = |segment: i64, byte: u64, value: u8| {
+        let is_segment = |path: &PathBuf| {
+            path.to_string_lossy().contains(&format!("{segment:020}-")) && path.extension() == Some("log".as_ref())
+        };
+        let path = files_in(tiered.store.path()).into_iter().find(is_segment).unwrap();
+        let file = std::fs::File::options().write(true).open(path).unwrap();
+        file.write_all_at(&[value], file.metadata().unwrap().len() / 4 + byte).unwrap();
+    };
+    let fetch = async |from| tiered.fetch(&tiered.pair.leader, from, 1 << 20).await;
+    // The base offset 3 becomes 7, and the batch with the offsets 15 to 17 seems to end at 15.
+    damage_second_batch(0, 7, 7);
+    damage_second_batch(12, 26, 0);
+
+    assert_eq!(content(&fetch(0).await).0, [0]);
+    assert_eq!(fetch(3).await.error_code, ErrorCode::KafkaStorageError.code());
+    assert_eq!(fetch(16).await.error_code, ErrorCode::KafkaStorageError.code());
+    assert_eq!(content(&fetch(30).await).0, [32, 35]);
+    assert_eq!(content(&fetch(24).await).0, [24, 27, 32, 35]);
+    tiered.pair.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_follower_copies_only_the_local_segments() {
     let tiered = Tiered::start().await;
     tiered.pair.publish_to_follower().await;

@@ -11,6 +11,7 @@ use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, FetchRequest, FetchResponse, ListOffsetsRequest};
 use kafka_protocol::protocol::StrBytes;
+use model::batch::BatchError;
 use model::{ErrorCode, InternalTopic, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId};
 use storage::log::ReadError;
 use wire::client::ClientRequest;
@@ -20,6 +21,7 @@ use super::metadata_partition::Position;
 use crate::metadata_cache::MetadataCache;
 use crate::partition::Partition;
 use crate::partitions::Partitions;
+use crate::read::gaps::confirmed_len;
 
 const READ_BYTES: usize = 1 << 20;
 /// The timeout of a request. It is short, because a leader that does not answer is soon replaced.
@@ -49,7 +51,7 @@ pub enum Bound {
 
 /// The result of a read.
 pub enum Read {
-    /// The next batches. The last may be incomplete.
+    /// The next batches.
     Batches(Bytes),
     /// The log no longer contains the position, or the records before the position have been replaced.
     Diverged,
@@ -136,12 +138,15 @@ impl MetadataReader {
         let topic = FetchTopic::default().with_topic_id(first.topic_id.0).with_partitions(partitions.collect());
         let request = FetchRequest::default().with_max_bytes(8 * READ_BYTES as i32).with_topics(vec![topic]);
         let response = self.fetch(first.leader, &request).await;
-        let read = |(source, _): &(Source, Position)| match &response {
+        let read = |(source, position): &(Source, Position)| match &response {
             Err(error) => Read::Failed(error.clone().into()),
             Ok(response) => {
                 let mut all = response.responses.iter().flat_map(|topic| &topic.partitions);
                 let found = all.find(|data| data.partition_index == source.index.0);
-                found.map_or_else(|| Read::Failed(error(response.error_code).into()), fetched)
+                match found {
+                    Some(data) => fetched(data, position.offset),
+                    None => Read::Failed(error(response.error_code).into()),
+                }
             }
         };
         wanted.iter().map(read).collect()
@@ -179,7 +184,7 @@ impl MetadataReader {
             let slice = log.read_checked(from..end, READ_BYTES)?;
             Ok(slice.read_all().map_err(ReadError::from)?)
         });
-        read.await?.map(Read::Batches)
+        read.await?.map(|bytes| confirmed(&bytes, from))
     }
 
     fn led(&self, source: Source) -> Result<Arc<Partition>, PartitionError> {
@@ -194,12 +199,24 @@ impl MetadataReader {
     }
 }
 
-fn fetched(data: &PartitionData) -> Read {
+fn fetched(data: &PartitionData, from: Offset) -> Read {
     match error(data.error_code) {
         ErrorCode::None if data.diverging_epoch.epoch >= 0 => Read::Diverged,
-        ErrorCode::None => Read::Batches(data.records.clone().unwrap_or_default()),
+        ErrorCode::None => confirmed(&data.records.clone().unwrap_or_default(), from),
         ErrorCode::OffsetOutOfRange => Read::Diverged,
         error => Read::Failed(error.into()),
+    }
+}
+
+/// Returns the batches up to the first one whose base offset may be damaged. The position of a reader follows the
+/// batches' offsets, so a wrong one would make it miss records.
+fn confirmed(bytes: &Bytes, from: Offset) -> Read {
+    match confirmed_len(bytes, from) {
+        Some(len) => Read::Batches(bytes.slice(..len)),
+        None => {
+            let error = PartitionError::from(BatchError::Records("the batches are out of order"));
+            Read::Failed(PartitionError::At(from, error.into()))
+        }
     }
 }
 

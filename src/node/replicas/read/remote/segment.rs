@@ -11,6 +11,7 @@ use storage::log::{AbortedTxn, TimestampAndOffset, remote_index};
 use tiering::SegmentMetadata;
 
 use super::RemoteReadError;
+use crate::read::gaps::confirmed_len;
 
 /// The read size in bytes when scanning headers. It usually exceeds the distance between two index entries.
 const WINDOW: u64 = 8192;
@@ -86,7 +87,9 @@ impl<'a> SegmentReader<'a> {
     ) -> Result<(Bytes, Offset, u64), RemoteReadError> {
         let bytes = self.bytes(first.position, first.len.max(max_bytes as u64)).await?;
         let (mut len, mut next_offset) = (0, first.base_offset);
-        for batch in Batches::new(&bytes) {
+        // `find` has checked the offsets of the first batch.
+        let confirmed = confirmed_len(&bytes, first.base_offset).unwrap_or(0).max(first.len as usize);
+        for batch in Batches::new(&bytes[..confirmed.min(bytes.len())]) {
             let checked = batch.and_then(|batch| batch.check_crc().map(|()| batch));
             let is_in_order = |batch: &Batch<'_>| {
                 (next_offset..=self.metadata.end_offset).contains(&batch.base_offset())
@@ -141,6 +144,7 @@ impl<'a> SegmentReader<'a> {
             return Err(too_far());
         }
         let (mut position, mut window, mut min_offset) = (indexed, Bytes::new(), self.metadata.start_offset);
+        let mut previous = None;
         while position < size {
             if window.len() < HEADER_LENGTH {
                 window = self.bytes(position, WINDOW).await?;
@@ -153,13 +157,44 @@ impl<'a> SegmentReader<'a> {
             if position == indexed && indexed > 0 && header.base_offset > offset {
                 return Err(too_far());
             }
+            if (min_offset..header.base_offset).contains(&offset) {
+                self.check_before_gap(previous.as_ref()).await?;
+                self.check_after_gap(&header).await?;
+            }
             if header.last_offset >= offset && header.max_timestamp >= timestamp {
                 return Ok(Some(header));
             }
             window.advance(window.len().min(header.len as usize));
             (position, min_offset) = (position + header.len, header.last_offset.plus(1));
+            previous = Some(header);
+        }
+        if (min_offset..=self.metadata.end_offset).contains(&offset) {
+            self.check_before_gap(previous.as_ref()).await?;
         }
         Ok(None)
+    }
+
+    /// Verifies the checksum of the batch before a gap in the offsets, if there is such a batch. If damage has lowered
+    /// its last offset, its last records only look like a gap.
+    async fn check_before_gap(&self, header: Option<&Header>) -> Result<(), RemoteReadError> {
+        let Some(header) = header else { return Ok(()) };
+        let bytes = self.bytes(header.position, header.len).await?;
+        let checked = Batch::first(&bytes).and_then(|batch| batch.check_crc());
+        checked.map_err(|error| self.damaged(format!("at position {}: {error}", header.position)))
+    }
+
+    /// Fails if the batch after a gap in the offsets overlaps the next batch. Its base offset, which no checksum
+    /// covers, may then be damaged.
+    async fn check_after_gap(&self, header: &Header) -> Result<(), RemoteReadError> {
+        let position = header.position + header.len;
+        if position >= self.metadata.size {
+            return Ok(());
+        }
+        let next = Header::parse(&self.bytes(position, HEADER_LENGTH as u64).await?, position);
+        if next.is_some_and(|next| next.base_offset <= header.last_offset) {
+            return Err(self.damaged(format!("the batch at position {} overlaps the next one", header.position)));
+        }
+        Ok(())
     }
 
     /// Returns `len` bytes, or those up to the end of the segment.
