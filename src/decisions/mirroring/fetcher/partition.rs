@@ -397,6 +397,18 @@ impl Partition {
     /// Takes the next step towards appending a response.
     fn copy(&self, fetched: Fetched, cx: &mut Context<'_>) -> State {
         let Leaders { epoch, source_epoch, .. } = self.leaders;
+        // The checksum does not cover a base offset either. The log appends a batch after a gap only if the next batch
+        // confirms it, or if it is the only one. In the second case, at least it must not lie beyond the source's end.
+        if let Ok(first) = Batch::first(&fetched.records)
+            && first.base_offset() > self.position.from
+            && first.last_offset() >= fetched.high_watermark
+        {
+            let offset = first.base_offset();
+            let end = fetched.high_watermark;
+            return cx.hinder(&format!(
+                "the source sends a batch with offset {offset}, but ends at {end}: its log may be damaged"
+            ));
+        }
         let batches = Batches::new(&fetched.records).map_while(Result::ok);
         match batches.map(|batch| batch.leader_epoch()).max() {
             // The checksum does not cover a batch's leader epoch, so an epoch that the source has not reached may be

@@ -227,6 +227,23 @@ fn the_start_follows_the_source_once_the_records_are_committed_and_even_on_a_ful
 }
 
 #[test]
+fn a_gap_that_leads_beyond_the_end_of_the_source_is_not_copied() {
+    let mut world = World::copied(1);
+    world.write(0, false);
+    let intact = world.sources[0].batches[2].clone();
+    let mut damaged = intact.to_vec();
+    damaged[5] ^= 2;
+    world.sources[0].batches[2] = damaged.into();
+    world.run(|_| false);
+    world.check(expect![[r#"
+        0 rests: the source sends a batch with offset 131074, but ends at 3: its log may be damaged
+    "#]]);
+    world.sources[0].batches[2] = intact;
+    world.go_on(|_| false);
+    assert_eq!(world.copies.0[0].offsets.end, Offset(3));
+}
+
+#[test]
 fn an_epoch_that_the_source_has_compacted_away_is_no_divergence() {
     let mut world = World::copied(1);
     world.sources[0].elect();
