@@ -9,6 +9,7 @@ mod probes;
 mod problem;
 mod redundancy;
 mod remote_storage;
+mod share_groups;
 mod throttles;
 mod topics;
 mod transactions;
@@ -193,6 +194,7 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
     let led = Vec::from_iter(led.map(|it| TopicPartition::new(it.topic.as_str(), it.partition)));
     let (served, unserved) = probes::leaders(cluster, &led).await?;
     problems.extend(unserved);
+    problems.extend(share_groups::beyond_the_end(cluster, &reachable, &partitions, &served).await?);
     problems.extend(transactions::hanging(cluster, served).await);
     problems.extend(transactions::long_open(cluster, &reachable, args.max_transaction_age).await);
     // The sort is stable, so within a severity the quorum and the brokers stay ahead of the topics. Among the topics,

@@ -190,7 +190,8 @@ fn authorized_operations(response: DescribeGroupsResponse) -> ByGroup<i32> {
     all
 }
 
-fn listed(coordinator: i32, response: ListGroupsResponse) -> impl Iterator<Item = ListedGroup> {
+/// Returns the groups in the response of the broker `coordinator`.
+pub(crate) fn listed(coordinator: i32, response: ListGroupsResponse) -> impl Iterator<Item = ListedGroup> {
     response.groups.into_iter().map(move |group| ListedGroup {
         name: group.group_id.to_string(),
         // Default to classic: brokers before Kafka 3.8 report no group type, and all their groups are classic.

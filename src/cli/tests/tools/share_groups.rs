@@ -7,6 +7,9 @@ use model::{Offset, Uuid};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tools::queries::Options;
+use wire::messages::alter_share_group_offsets::{
+    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+};
 use wire::messages::share_fetch::{AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest};
 use wire::messages::streams_group_heartbeat::{
     StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, Subtopology, TopicInfo, Topology,
@@ -93,6 +96,33 @@ async fn the_start_offsets_of_a_share_group_are_moved_and_deleted() {
     assert_eq!(test.described("workers")["offsets"], json!([]));
     test.succeeds("group delete workers");
     assert_eq!(test.described("workers"), Value::Null);
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn health_fails_for_a_share_group_beyond_the_end_until_its_advice_is_followed() {
+    let (test, running) = start("45000").await;
+    test.produce(0..8);
+    test.succeeds("group seek workers orders --to-latest --share");
+    test.succeeds("cluster health");
+    // `ottla group seek` would not go beyond the end.
+    let options = Options { bootstrap_server: vec![test.address.clone()], ..Options::default() };
+    let mut cluster = tools::queries::connect(&options).await.unwrap();
+    let partitions = vec![AlterShareGroupOffsetsRequestPartition { start_offset: Offset(3), ..Default::default() }];
+    let topic = AlterShareGroupOffsetsRequestTopic { topic_name: "orders".into(), partitions, ..Default::default() };
+    let group_id = "workers".to_owned();
+    let request = AlterShareGroupOffsetsRequest { group_id, topics: vec![topic], ..Default::default() };
+    assert_eq!(cluster.call(&request).await.unwrap().error_code, 0);
+
+    let output = test.output("cluster health");
+    let text = String::from_utf8(output.stdout).unwrap();
+    assert_eq!(output.status.code(), Some(1), "{text}");
+    assert!(text.starts_with("group workers: starts at offset 3 of orders-0, which ends at 2,"), "{text}");
+    let command = text.split('`').nth(1).unwrap();
+    let mended = std::process::Command::new(env!("CARGO_BIN_EXE_ottla")).args(command.split(' ').skip(1)).output();
+    assert!(mended.as_ref().unwrap().status.success(), "{command}: {mended:?}");
+    test.succeeds("cluster health");
+    assert_eq!(test.take(2), [0, 4]);
     running.stop().await.unwrap();
 }
 
