@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
 use host::fs::{self, File};
-use model::batch::{Batches, HEADER_LENGTH, LEADER_EPOCH_AT};
+use model::batch::{Batch, Batches, HEADER_LENGTH, LEADER_EPOCH_AT};
 use model::{NodeId, TopicPartition};
 use seed::Dice;
 
@@ -203,9 +203,23 @@ fn draw(dir: &Path, id: &TopicPartition, dice: &mut Dice) -> io::Result<Option<W
     };
     let end = batches.get(last + 2).map_or(next_base.unwrap_or(committed).min(committed), |(_, after)| after.start);
     let changed = bytes.start..batches[last].0.end;
+    if bad != good && leaves_no_trace(&good[changed.clone()], &bad[changed.clone()]) {
+        return draw(dir, id, dice);
+    }
     let harm =
         Harm::Overwritten { at: bytes.start, good: good[changed.clone()].to_vec(), bad: bad[changed].to_vec(), how };
     Ok((bad != good).then_some(Wound { path, offsets: from..end, end: damaged_end, harm }))
+}
+
+/// Returns true if `bad` has valid batches with the same offsets, lengths and leader epochs as `good`.
+///
+/// That happens if a misdirected write replaces a batch's checksum and records with those of another batch of the same
+/// shape. For example, all markers have the same length, so an abort marker can become a commit marker. No replica can
+/// tell that by itself.
+fn leaves_no_trace(good: &[u8], bad: &[u8]) -> bool {
+    let shape = |batch: &Batch<'_>| (batch.base_offset(), batch.last_offset(), batch.len(), batch.leader_epoch());
+    let valid = Batches::new(bad).map_while(Result::ok).take_while(|batch| batch.check_crc().is_ok());
+    valid.map(|batch| shape(&batch)).eq(Batches::new(good).map_while(Result::ok).map(|batch| shape(&batch)))
 }
 
 impl Wound {
@@ -245,6 +259,40 @@ impl fmt::Display for Wound {
             Harm::CutAt(at) => write!(f, "cut at {at}"),
             Harm::Deleted => write!(f, "deleted"),
             Harm::Unreadable(at) => write!(f, "unreadable at {at}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::batch::{EndTransactionMarker, patch_base_offset_and_epoch};
+    use model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp};
+
+    use super::*;
+
+    fn marker(offset: i64, commit: bool) -> Vec<u8> {
+        let marker = EndTransactionMarker { commit, coordinator_epoch: 0, timestamp: Timestamp(offset) };
+        let mut bytes = marker.batch(ProducerId(1000), ProducerEpoch(0)).unwrap().to_vec();
+        patch_base_offset_and_epoch(&mut bytes, Offset(offset), LeaderEpoch(0));
+        bytes
+    }
+
+    #[test]
+    fn only_a_valid_batch_of_the_same_shape_leaves_no_trace() {
+        let abort = marker(46, false);
+        let commit = marker(50, true);
+        let overwritten = |stretch: Range<usize>| {
+            let mut bad = abort.clone();
+            bad[stretch.clone()].copy_from_slice(&commit[stretch]);
+            bad
+        };
+        assert!(leaves_no_trace(&abort, &overwritten(16..72)));
+        assert!(!leaves_no_trace(&abort, &overwritten(0..72)), "the base offset is wrong");
+        assert!(!leaves_no_trace(&abort, &overwritten(16..60)), "the checksum is wrong");
+        for bit in 0..8 * abort.len() {
+            let mut bad = abort.clone();
+            bad[bit / 8] ^= 1 << (bit % 8);
+            assert!(!leaves_no_trace(&abort, &bad), "bit {bit}");
         }
     }
 }
