@@ -47,13 +47,9 @@ use crate::brokers::check_epoch;
 use crate::partition_change::{Election, PartitionChange, is_replica_online};
 use crate::sessions::Elapsed;
 use crate::topics::MAX_RECORDS;
-use crate::{BrokerReport, Controller, Decision, Reply};
+use crate::{BrokerReport, Controller, Decision, REPORTS_FEATURE, Reply};
 
 type Key = (TopicId, PartitionIndex);
-
-/// The name of a feature that a broker lists in its registration to say that it sends [`BrokerReport`]s. The feature
-/// serves only as this flag, and is never finalized.
-pub const REPORTS_FEATURE: &str = "ottla.broker.reports";
 
 /// The latest report of each broker. Like the sessions, they are kept only in memory.
 #[derive(Default)]

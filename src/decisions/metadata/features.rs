@@ -2,6 +2,10 @@
 
 use crate::MetadataVersion;
 
+/// The name of a feature in a broker's registration, which says that the broker reports on its replicas. Only Ottla
+/// does. The feature serves only as this flag, and is never finalized. Apache Kafka's controllers do not record it.
+pub const REPORTS_FEATURE: &str = "ottla.broker.reports";
+
 /// A feature and its supported levels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Feature {

@@ -1,6 +1,7 @@
 //! Runs log compaction in the background, and limits its I/O (`LogCleaner`, `Throttler`).
 
 mod holds;
+mod kafka_replicas;
 mod removals;
 
 use std::sync::Arc;
@@ -154,9 +155,12 @@ async fn clean_one(
     let (log, id) = (job.log().clone(), job.partition().clone());
     let (least_compacted, without_report) = replicas.others.least_compacted(&id).await;
     job.set_compacted_elsewhere(least_compacted.upto);
+    let key = (log.topic_id().unwrap_or_default(), id.partition);
+    if kafka_replicas::has_replica_on_kafka(replicas, key).await {
+        job.set_has_replica_on_kafka();
+    }
     let mut kept_by_kafka = None;
     if !without_report.is_empty() {
-        let key = (log.topic_id().unwrap_or_default(), id.partition);
         let mut removals = Removals::new(log.clone(), key, &without_report);
         // An error ends the comparison. The tombstones and markers that were not compared stay until the next
         // compaction.

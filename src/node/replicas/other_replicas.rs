@@ -73,6 +73,12 @@ impl OtherReplicas {
         Ok(own_fields::get(&self.call(node, &request.with_topics(Some(Vec::new()))).await?.unknown_tagged_fields))
     }
 
+    /// Returns true if a broker reports on its replicas, which Apache Kafka does not. The broker need not have a
+    /// replica of this partition.
+    pub async fn makes_reports(&self, node: NodeId, key: TopicIdPartition) -> io::Result<bool> {
+        Ok(self.query(node, key, Offset(0)).await?.is_some())
+    }
+
     /// Returns the state of a replica; `None` if its broker makes no such reports.
     pub async fn report(&self, node: NodeId, key: TopicIdPartition) -> io::Result<Option<ReplicaReport>> {
         let reports = self.query(node, key, Offset(0)).await?;

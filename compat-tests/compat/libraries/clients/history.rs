@@ -32,7 +32,11 @@ pub fn entries(against: Kind) -> Vec<Entry> {
     let mut entries = vec![compacted.tier(Tier::Ci).needs(&[Need::Go, Need::Node])];
     if against == Kind::Ottla {
         let way_back = Entry::isolated("empty batches on the way back to Kafka", way_back::to_kafka);
-        entries.push(way_back.tier(Tier::All).needs(&[Need::Go, Need::Node, Need::Java]));
+        let trial = Entry::isolated("empty batches after a trial on one broker", way_back::after_trial);
+        let migration = Entry::isolated("empty batches under Kafka's controller", way_back::after_last_broker);
+        for entry in [way_back, trial, migration] {
+            entries.push(entry.tier(Tier::All).needs(&[Need::Go, Need::Node, Need::Java]));
+        }
     }
     entries
 }
@@ -50,7 +54,12 @@ impl OldCluster {
     }
 
     fn start(kind: Kind, dir: &Path, recipes: &[Recipe]) -> Result<Self> {
-        let mut cluster = topology::under(kind, &[kind; 3], Release::Judge, dir, false)?;
+        Self::start_mixed(kind, [kind; 3], dir, recipes)
+    }
+
+    /// Starts a cluster whose controller runs `kind`, and writes those topics that this kind of cluster can have.
+    fn start_mixed(kind: Kind, brokers: [Kind; 3], dir: &Path, recipes: &[Recipe]) -> Result<Self> {
+        let mut cluster = topology::under(kind, &brokers, Release::Judge, dir, false)?;
         let mut keys = vec![
             ("offsets.topic.num.partitions", "1".to_owned()),
             ("transaction.state.log.num.partitions", "1".to_owned()),

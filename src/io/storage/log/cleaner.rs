@@ -160,6 +160,8 @@ pub struct Cleaning {
     compacted_elsewhere: Offset,
     /// See [`Cleaning::set_removed_elsewhere`].
     removed_elsewhere: Option<Vec<Range<Offset>>>,
+    /// See [`Cleaning::set_has_replica_on_kafka`].
+    has_replica_on_kafka: bool,
     checks: Checks,
     map: OffsetMap,
     transactions: Transactions,
@@ -261,6 +263,7 @@ impl Cleaning {
             max_segment_bytes: output::MAX_POSITION,
             compacted_elsewhere: Offset(i64::MAX),
             removed_elsewhere: None,
+            has_replica_on_kafka: false,
             checks: Checks::starting_at(range.first_dirty),
             map,
             transactions: Transactions::default(),
@@ -301,6 +304,15 @@ impl Cleaning {
     /// Restricts the removal of tombstones and markers to the batches that start in these sorted ranges.
     pub fn set_removed_elsewhere(&mut self, ranges: Vec<Range<Offset>>) {
         self.removed_elsewhere = Some(ranges);
+    }
+
+    /// Makes the compaction keep only those empty batches that Apache Kafka's cleaner keeps.
+    ///
+    /// A replicated log otherwise also keeps one for each leader epoch, and for each of a producer's last five batches.
+    /// Ottla hides these from consumers. But if this broker were switched back to Kafka, Kafka would send them, and
+    /// several clients would fail.
+    pub fn set_has_replica_on_kafka(&mut self) {
+        self.has_replica_on_kafka = true;
     }
 
     /// Marks the compaction as early: it is not due yet, and runs only because disk space is low. An early compaction
@@ -499,7 +511,9 @@ impl Cleaning {
                 SegmentReader::new(segment.file_uncached()?, 0, segment.size())
             }
         };
-        let epochs = if log.config().is_replicated { log.leader_epochs() } else { EpochCache::default() };
+        let keeps_extra_headers = log.config().is_replicated && !self.has_replica_on_kafka;
+        let epochs = if keeps_extra_headers { log.leader_epochs() } else { EpochCache::default() };
+        let retried = if keeps_extra_headers { &group.retried } else { &BTreeSet::new() };
         let record_filter = RecordFilter {
             map: &self.map,
             producers: &group.producers,
@@ -509,7 +523,7 @@ impl Cleaning {
             first_dirty: self.range.first_dirty,
             compacted_elsewhere: self.compacted_elsewhere,
             removed_elsewhere: self.removed_elsewhere.as_deref(),
-            retried: &group.retried,
+            retried,
             epochs: &epochs,
             is_partial: self.is_partial,
         };
@@ -603,7 +617,7 @@ impl SegmentGroup {
             (producer.producer_id, LastRecord { data, epoch: producer.producer_epoch })
         });
         let (reader, bounds, producers) = (None, base..base, producers.collect());
-        let retried = log.producers.lock().last_offsets().filter(|_| log.config().is_replicated).collect();
+        let retried = log.producers.lock().last_offsets().collect();
         Ok(Self { at: 0, reader, bounds, output, producers, retried, segments, checked: None, trial: None })
     }
 

@@ -4,14 +4,14 @@
 //! Leader epochs tell these two kinds of record apart, but only if each log knows where its epochs begin. A log that is
 //! copied or recovered learns that from its batches, so no gap may hide the beginning of an epoch.
 //!
-//! **The cleaner leaves no such gap.** It keeps the offsets and the epoch of each epoch's first batch
-//! (`cleaner/record_filter.rs`). So every replica has the same epochs as the leaders that wrote the records.
-//! Uncommitted records, and records lost in an unclean election, then show up as an ordinary divergence, even to a
-//! follower on Apache Kafka.
+//! **If all replicas run Ottla, the cleaner leaves no such gap.** It keeps the offsets and the epoch of each epoch's
+//! first batch (`cleaner/record_filter.rs`). So every replica has the same epochs as the leaders that wrote the
+//! records. Uncommitted records, and records lost in an unclean election, then show up as an ordinary divergence.
 //!
-//! **The cleaners of Kafka, and of Ottla up to 0.4.0, do leave such gaps.** A leader cannot tell them from harmless
-//! gaps, so it does not order a follower to truncate. If a follower's log ends in a gap before a later epoch, the
-//! leader only reports that to the follower (`CompactedTail`).
+//! **The cleaners of Apache Kafka, and of Ottla up to 0.4.0, do leave such gaps.** So does this cleaner while the
+//! partition has a replica on Kafka. A leader cannot tell them from harmless gaps, so it does not order a follower to
+//! truncate. If a follower's log ends in a gap before a later epoch, the leader only reports that to the follower
+//! (`CompactedTail`).
 //!
 //! Every gap lies below a committed batch, which such a follower lacks. So the follower is out of sync, and may safely
 //! drop its records above its high watermark. It keeps the records below its high watermark

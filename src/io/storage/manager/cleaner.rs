@@ -45,6 +45,11 @@ impl CleaningJob {
         self.cleaning.set_removed_elsewhere(ranges);
     }
 
+    /// See [`Cleaning::set_has_replica_on_kafka`].
+    pub fn set_has_replica_on_kafka(&mut self) {
+        self.cleaning.set_has_replica_on_kafka();
+    }
+
     /// Returns true if another replica has kept the compaction from removing tombstones or markers.
     pub fn has_kept_for_others(&self) -> bool {
         self.cleaning.stats().kept_for_others > 0

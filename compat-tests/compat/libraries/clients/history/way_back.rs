@@ -1,5 +1,5 @@
-//! Takes the steps of `docs/migrate.md` that remove the batches without records, for the way back to Apache Kafka,
-//! which serves such batches to consumers.
+//! The way back to Apache Kafka, which serves batches without records to consumers. After a trial on one broker, a
+//! plain swap must do. After a full migration, the steps of `docs/migrate.md` must remove those batches.
 
 use std::path::Path;
 use std::process::Command;
@@ -12,6 +12,30 @@ use super::{OldCluster, fragile_clients, in_parallel};
 use crate::compat::harness::Harness;
 use crate::kit::cache;
 use crate::kit::{Kind, paths};
+
+/// One broker of a Kafka cluster runs Ottla while leaders change and topics are compacted, and is then switched back.
+pub fn after_trial(harness: &Harness, name: &str) -> Result<String> {
+    const TRIED: i32 = 1;
+    let folder = harness.folder(name)?;
+    let mut old = OldCluster::start_mixed(Kind::Kafka, [Kind::Ottla, Kind::Kafka, Kind::Kafka], &folder, COMPACTED)?;
+    old.cluster.check_health()?;
+    old.cluster.stop(TRIED)?;
+    start_as(&mut old, TRIED, Kind::Kafka)?;
+    for topic in &mut old.topics {
+        check_what_is_left(topic)?;
+        topic.leader.move_to(TRIED)?;
+    }
+    old.read_with_fragile_clients(&folder, |_| true)?;
+    Ok(format!("both clients read {} topics after a plain swap", old.topics.len()))
+}
+
+/// All brokers run Ottla, but their registrations do not show that, because the controller runs Kafka. The cleaners
+/// must keep Ottla's empty batches all the same. Each history asserts that while it is written.
+pub fn after_last_broker(harness: &Harness, name: &str) -> Result<String> {
+    let old = OldCluster::start_mixed(Kind::Kafka, [Kind::Ottla; 3], &harness.folder(name)?, COMPACTED)?;
+    old.cluster.check_health()?;
+    Ok(format!("{} topics keep their empty batches", old.topics.len()))
+}
 
 pub fn to_kafka(harness: &Harness, name: &str) -> Result<String> {
     let folder = harness.folder(name)?;

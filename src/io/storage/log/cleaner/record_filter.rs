@@ -38,9 +38,10 @@ pub(super) struct RecordFilter<'a> {
     /// already removed their own tombstones and markers. `None` if all replicas report.
     pub(super) removed_elsewhere: Option<&'a [Range<Offset>]>,
     /// The last offsets of the batches that their producers may still retry. The headers of these batches are kept,
-    /// because a follower needs them to recognize a retry.
+    /// because a follower needs them to recognize a retry. Empty if there is no other replica, or if a replica is on
+    /// Apache Kafka.
     pub(super) retried: &'a BTreeSet<Offset>,
-    /// The log's leader epochs. Empty if there is no other replica.
+    /// The log's leader epochs. Empty in the same cases as `retried`.
     pub(super) epochs: &'a EpochCache,
     /// True if an earlier segment was left uncompacted. Delete horizons are then neither set nor acted on.
     pub(super) is_partial: bool,

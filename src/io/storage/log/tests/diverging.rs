@@ -48,6 +48,51 @@ fn no_gap_of_a_replicated_log_hides_where_a_leader_epoch_begins() {
 }
 
 #[test]
+fn with_a_replica_on_kafka_only_the_last_batch_of_a_producer_stays_empty() {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let log = fresh(&dirs[0]);
+    log.set_config(LogConfig { is_replicated: true, ..compacted() });
+    let append = |log: &Log, settings, epoch| {
+        let batch = check(keyed(&[("k", "v")], settings));
+        let appended = log.append_as_leader(&batch, LeaderEpoch(epoch), NOW).unwrap();
+        log.set_high_watermark(log.end_offset());
+        appended
+    };
+    let compact_with_kafka = || {
+        log.roll(NOW).unwrap();
+        let mut cleaning = begin(&log, SETTINGS, NOW).unwrap();
+        cleaning.set_has_replica_on_kafka();
+        finish(cleaning).unwrap();
+    };
+    for (sequence, epoch) in (0..).zip([1, 1, 2, 3]) {
+        append(&log, idempotent(&[], 7, 0, sequence), epoch);
+    }
+    for epoch in [4, 4] {
+        append(&log, BatchSettings::default(), epoch);
+    }
+    compact_with_kafka();
+    assert_eq!(one_line(&log), "3:empty 5:k=v");
+
+    // A replica that copies the log recognizes a retry of the last batch, and notices a tail that it cannot compare.
+    let copy = fresh(&dirs[1]);
+    catch_up(&copy, &log);
+    assert_eq!(copy.unproven_tail(LeaderEpoch(3), Offset(5)).unwrap(), Some(Offset(4)));
+    assert!(append(&copy, idempotent(&[], 7, 0, 3), 5).duplicate);
+
+    // Once all replicas run Ottla, the other empty batches stay too, but only until a replica is on Kafka again.
+    append(&log, idempotent(&[], 7, 0, 4), 4);
+    for epoch in [5, 5] {
+        append(&log, BatchSettings::default(), epoch);
+    }
+    log.roll(NOW).unwrap();
+    assert!(compact(&log, NOW));
+    assert_eq!(one_line(&log), "3:empty 6:empty 7:empty 8:k=v");
+    append(&log, BatchSettings::default(), 5);
+    compact_with_kafka();
+    assert_eq!(one_line(&log), "6:empty 9:k=v");
+}
+
+#[test]
 fn a_header_that_stays_for_its_epoch_needs_no_marker() {
     let dir = tempfile::tempdir().unwrap();
     let log = fresh(&dir);
