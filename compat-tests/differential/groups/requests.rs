@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use bytes::Bytes;
+use kafka_protocol::messages::describe_groups_response::DescribedGroup;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
@@ -105,14 +106,18 @@ pub fn describe(client: &mut Client, label: &str, group: &str) -> Result<()> {
     for version in [4, 6] {
         let request = DescribeGroupsRequest::default().with_groups(vec![GroupId(s(group))]);
         client.send_sorted(label, version, &request.with_include_authorized_operations(true), |response| {
-            for group in &mut response.groups {
-                group
-                    .members
-                    .sort_by_key(|member| (member.group_instance_id.clone(), member.member_assignment.clone()));
-            }
+            response.groups.iter_mut().for_each(sort_members);
         })?;
     }
     Ok(())
+}
+
+/// Sorts the members of a group, whose ids are random, by instance id and assignment. A new member, which has no
+/// assignment yet, comes first. During a rebalance, Ottla shows no assignments at all (KAFKA-21648), but it lists the
+/// members in the order in which they joined. Reversing that order puts the new member first there too.
+pub fn sort_members(group: &mut DescribedGroup) {
+    group.members.reverse();
+    group.members.sort_by_key(|member| (member.group_instance_id.clone(), member.member_assignment.clone()));
 }
 
 /// Returns an OffsetDelete request for partitions of a topic.

@@ -9,8 +9,8 @@ use kafka_protocol::messages::{
 use super::super::client::Client;
 use super::super::requests::{name, s, topic};
 use super::requests::{
-    TOPIC, commit, describe, fetch, forget, heartbeat, join, leave, sync, wait_for, wait_for_coordinators,
-    with_protocol,
+    TOPIC, commit, describe, fetch, forget, heartbeat, join, leave, sort_members, sync, wait_for,
+    wait_for_coordinators, with_protocol,
 };
 
 const OTHER: &str = "not-subscribed";
@@ -53,8 +53,7 @@ pub fn run(client: &mut Client) -> Result<()> {
     for version in 0..=6 {
         client.send_sorted("all groups", version, &all, |response| {
             response.groups.sort_by_key(|group| group.group_id.0.clone());
-            // Member ids are random, so sort by assignment: the waiting member has none yet and comes first.
-            response.groups.iter_mut().for_each(|group| group.members.sort_by_key(|it| it.member_assignment.clone()));
+            response.groups.iter_mut().for_each(sort_members);
         })?;
     }
     lists(client)?;
