@@ -1,5 +1,5 @@
 //! Differences between the responses of Ottla and Apache Kafka, each with its reason. Add an entry only for a bug
-//! of Apache Kafka's, with its ticket.
+//! of Apache Kafka's, with its ticket if it has one.
 
 /// A line that may appear in only one broker's response. Responses are compared as text, line by line.
 pub struct Difference {
@@ -24,6 +24,24 @@ pub const LISTED: &[Difference] = &[
         line: r"^error_code",
         reason: "The abort may have been a timeout, so Ottla returns PRODUCER_FENCED, as Apache Kafka 4.3.2 does; 4.4.0 \
                  returns INVALID_TXN_STATE, which is fatal for Kafka Streams (KAFKA-20785).",
+    },
+    Difference {
+        step: r"Produce v11 the sequence numbers of an aborted batch$",
+        line: r"partition_responses\[0\]\.",
+        reason: "A transactional batch is a retry only if its original lies in the open transaction, so Ottla returns \
+                 OUT_OF_ORDER_SEQUENCE_NUMBER; Apache Kafka returns success and stores nothing.",
+    },
+    Difference {
+        step: r"^three: (Produce v10|Fetch v16) without a leader$",
+        line: r"current_leader\.leader_epoch",
+        reason: "Ottla sends no hint for a partition without a leader; Apache Kafka hints at the leader -1, which \
+                 makes librdkafka use uninitialized memory.",
+    },
+    Difference {
+        step: r"^(groups|consumers|deadlines): DescribeGroups v[0-6] (rebalancing|a second member waits|both are members|in-preparing|all groups|a classic group again|without the silent member)$",
+        line: r"\.member_assignment: ",
+        reason: "Ottla returns no assignments for a classic group that is rebalancing, as Apache Kafka 4.4.1 does; \
+                 4.4.0 returns those of the last generation (KAFKA-21648).",
     },
     Difference {
         step: r"^streams: StreamsGroupHeartbeat v1 (another|a newer) topology$",

@@ -64,6 +64,7 @@ pub fn run(mut cluster: Cluster) -> Result<Vec<Step>> {
         cluster_metadata(client, &format!("at {id}, {c} is down"))?;
         client.create(&[topic_with(&format!("meanwhile-{id}"), 2, &[]).with_replication_factor(2)])?;
     }
+    without_a_leader(client)?;
     placement(client)?;
     reassignments(client)?;
     elections(client)?;
@@ -75,6 +76,17 @@ pub fn run(mut cluster: Cluster) -> Result<Vec<Step>> {
         &ListPartitionReassignmentsRequest::default().with_topics(None),
     )?;
     Ok(client.take_steps())
+}
+
+/// Produce and Fetch for `r1-2`, whose only replica is down, in versions that can hint at a leader (KIP-951).
+fn without_a_leader(client: &mut Client) -> Result<()> {
+    client.send("without a leader", 10, &produce("r1", 2, draft(&[1]).bytes()?))?;
+    let mut request = fetch("", vec![fetch_partition(2, 0)]);
+    for topic in &mut request.topics {
+        topic.topic_id = client.id("r1")?;
+    }
+    client.send("without a leader", 16, &request)?;
+    Ok(())
 }
 
 /// CreateTopics and CreatePartitions with replica assignments.

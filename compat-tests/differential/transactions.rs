@@ -251,7 +251,15 @@ fn one_transaction(client: &mut Client, version: i16) -> Result<()> {
     settle(client, &producer.id)?;
     client.send("abort again", version, &producer.end(false))?;
     client.send("commit after the abort", version, &producer.end(true))?;
-    observe(client, "aborted", &producer)
+    observe(client, "aborted", &producer)?;
+    // From version 5 on, an abort bumps the producer's epoch, so no sequence number can be used again.
+    if version < 5 {
+        add(client, "after the abort", version, &producer.add(version, &[0], false))?;
+        client.send("the sequence numbers of an aborted batch", produce_version, &producer.produce(0, sequence)?)?;
+        client.send("abort after those sequence numbers", version, &producer.end(false))?;
+        settle(client, &producer.id)?;
+    }
+    Ok(())
 }
 
 /// Commits offsets with TxnOffsetCommit v6, which has topic ids and the errors of consumer groups (KIP-1319).
