@@ -41,7 +41,7 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-use model::batch::{Batch, BatchError, Batches, for_each_record};
+use model::batch::{Batch, BatchError, Batches};
 use model::{Offset, ProducerId, Timestamp};
 use replication::epochs::EpochCache;
 
@@ -52,7 +52,7 @@ use crate::space::{NoRoom, Work};
 use checks::{Checks, Purpose};
 use group::{SegmentSize, groups};
 pub use handle::Compaction;
-use offset_map::OffsetMap;
+use offset_map::{OffsetMap, add_keys};
 pub use range::CleanableRange;
 use record_filter::{LastRecord, RecordFilter};
 pub use removal::RecordRemoval;
@@ -674,32 +674,6 @@ fn checked<'a>(batch: Result<Batch<'a>, BatchError>) -> Result<Batch<'a>, CleanE
         CleanError::Uncleanable(format!("the batch at offset {} is corrupt: {error}", batch.base_offset()))
     })?;
     Ok(batch)
-}
-
-/// Adds the keys of a batch to the offset map; returns false if the map is full.
-fn add_keys(batch: &Batch<'_>, from: Offset, map: &mut OffsetMap) -> Result<bool, CleanError> {
-    /// Ends the iteration over the records.
-    enum End {
-        Full,
-        Error(BatchError),
-    }
-    impl From<BatchError> for End {
-        fn from(error: BatchError) -> Self {
-            Self::Error(error)
-        }
-    }
-    let walked = for_each_record(batch, rewrite::MAX_BYTES, |record| {
-        let offset = batch.base_offset().plus(i64::from(record.offset_delta));
-        match record.key {
-            Some(key) if offset >= from && !map.put(key, offset) => Err(End::Full),
-            _ => Ok(()),
-        }
-    });
-    match walked {
-        Ok(()) => Ok(true),
-        Err(End::Full) => Ok(false),
-        Err(End::Error(error)) => Err(error.into()),
-    }
 }
 
 fn aborted(log: &Log, from: Offset, upto: Offset) -> Result<Vec<super::AbortedTxn>, CleanError> {

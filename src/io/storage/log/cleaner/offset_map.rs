@@ -4,7 +4,10 @@
 //! therefore stored and looked up in groups: a processor can wait for the slots of many keys at the same time.
 
 use model::Offset;
+use model::batch::{Batch, BatchError, for_each_record};
 use siphasher::sip128::SipHasher24;
+
+use super::{CleanError, rewrite};
 
 /// The number of keys whose slots are searched together.
 pub(super) const GROUP: usize = 128;
@@ -173,6 +176,32 @@ impl OffsetMap {
 /// that the processor would often mispredict.
 fn ends_search(slot: &[u64; 3], hash: KeyHash) -> bool {
     (slot[2] == 0) | ((slot[0] == hash[0]) & (slot[1] == hash[1]))
+}
+
+/// Adds the keys of a batch to the offset map; returns false if the map is full.
+pub(super) fn add_keys(batch: &Batch<'_>, from: Offset, map: &mut OffsetMap) -> Result<bool, CleanError> {
+    /// Ends the iteration over the records.
+    enum End {
+        Full,
+        Error(BatchError),
+    }
+    impl From<BatchError> for End {
+        fn from(error: BatchError) -> Self {
+            Self::Error(error)
+        }
+    }
+    let walked = for_each_record(batch, rewrite::MAX_BYTES, |record| {
+        let offset = batch.base_offset().plus(i64::from(record.offset_delta));
+        match record.key {
+            Some(key) if offset >= from && !map.put(key, offset) => Err(End::Full),
+            _ => Ok(()),
+        }
+    });
+    match walked {
+        Ok(()) => Ok(true),
+        Err(End::Full) => Ok(false),
+        Err(End::Error(error)) => Err(error.into()),
+    }
 }
 
 #[cfg(test)]
