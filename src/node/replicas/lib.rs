@@ -13,6 +13,7 @@ mod contacts;
 mod controller_link;
 mod doubts;
 mod fetchers;
+mod gaps;
 mod handovers;
 mod healing;
 mod isr;

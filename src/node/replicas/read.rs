@@ -2,7 +2,6 @@
 //! of records to dead-letter topics, and other replicas that repair themselves.
 
 mod batches;
-pub(crate) mod gaps;
 mod hiding;
 pub(crate) mod local;
 pub(crate) mod remote;

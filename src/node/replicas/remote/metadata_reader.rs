@@ -18,10 +18,10 @@ use wire::client::ClientRequest;
 
 use super::error::{LinkError, PartitionError};
 use super::metadata_partition::Position;
+use crate::gaps::confirmed_len;
 use crate::metadata_cache::MetadataCache;
 use crate::partition::Partition;
 use crate::partitions::Partitions;
-use crate::read::gaps::confirmed_len;
 
 const READ_BYTES: usize = 1 << 20;
 /// The timeout of a request. It is short, because a leader that does not answer is soon replaced.

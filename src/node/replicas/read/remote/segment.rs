@@ -11,7 +11,7 @@ use storage::log::{AbortedTxn, TimestampAndOffset, remote_index};
 use tiering::SegmentMetadata;
 
 use super::RemoteReadError;
-use crate::read::gaps::confirmed_len;
+use crate::gaps::confirmed_len;
 
 /// The read size in bytes when scanning headers. It usually exceeds the distance between two index entries.
 const WINDOW: u64 = 8192;
