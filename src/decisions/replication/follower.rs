@@ -293,9 +293,11 @@ impl Follower {
     }
 
     /// Notes the leader's high watermark, for [`Follower::may_be_awaited`]. Call it after [`Follower::appended`].
-    pub fn note_high_watermark(&mut self, high_watermark: Offset, now: Timestamp) {
+    /// `log_start` is the leader's log start offset.
+    pub fn note_high_watermark(&mut self, high_watermark: Offset, log_start: Offset, now: Timestamp) {
         self.in_sync = self.fetch_offset >= high_watermark;
-        if self.in_sync {
+        // A leader whose disk is busy may send its log start offset as the high watermark, which proves nothing.
+        if self.in_sync && high_watermark > log_start {
             self.in_sync_at = Some(now);
         }
     }

@@ -278,7 +278,7 @@ fn there_is_no_request_without_a_ready_partition() {
 fn append(fetcher: &mut Fetcher, index: i32, end: i64, high_watermark: i64, now: i64) {
     let appended = |follower: &mut Follower| {
         follower.appended(Offset(end), None);
-        follower.note_high_watermark(Offset(high_watermark), Timestamp(now));
+        follower.note_high_watermark(Offset(high_watermark), Offset(0), Timestamp(now));
     };
     fetcher.update(key(index), LeaderEpoch(9), Offset(0), appended).unwrap();
 }
@@ -292,6 +292,15 @@ fn a_partition_that_has_caught_up_is_not_throttled_while_the_leader_may_wait_for
     assert_eq!(fetcher.next_ready(), None);
     fetcher.delay_throttled(Timestamp(1_101), Timestamp(2_000), 1_000, |it| it == key(0));
     assert_eq!(fetcher.next_ready(), Some(Timestamp(2_000)));
+}
+
+#[test]
+fn a_leader_that_withholds_its_high_watermark_lifts_no_throttle() {
+    let mut fetcher = fetcher();
+    append(&mut fetcher, 0, 11, 0, 100);
+    append(&mut fetcher, 0, 12, 99, 200);
+    fetcher.delay_throttled(Timestamp(200), Timestamp(900), 1_000, |it| it == key(0));
+    assert_eq!(fetcher.next_ready(), Some(Timestamp(900)));
 }
 
 #[test]

@@ -394,7 +394,7 @@ impl Cluster {
                 fetcher.update(key(), epoch, Offset(0), |it| match high_watermark {
                     Some(high_watermark) => {
                         it.appended(end, last_epoch);
-                        it.note_high_watermark(Offset(high_watermark), Timestamp(0));
+                        it.note_high_watermark(Offset(high_watermark), Offset(0), Timestamp(0));
                     }
                     None => it.truncated(end, last_epoch),
                 });

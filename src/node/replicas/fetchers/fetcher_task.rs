@@ -353,7 +353,7 @@ impl LeaderFetcher {
                         let (end, last_epoch) = (log.end_offset(), log.latest_epoch());
                         self.update(&partition, epoch, |follower| {
                             follower.appended(end, last_epoch);
-                            follower.note_high_watermark(fetched.high_watermark, backoff.now);
+                            follower.note_high_watermark(fetched.high_watermark, fetched.log_start, backoff.now);
                         });
                         self.pause_until_synced(&mut self.fetcher.lock(), &partition, epoch);
                     }
