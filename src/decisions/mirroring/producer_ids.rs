@@ -5,8 +5,9 @@
 //! id. Two rules work together. The controller keeps the next id more than `MARGIN` above each copied id. A broker
 //! replaces a block that lies more than `MARGIN` below the next id. So the blocks that stay lie above all copied ids.
 
-/// This is far more than a cluster allocates while one broker uses up a block, so only a raise outdates a block.
-const MARGIN: i64 = 500_000_000;
+/// A larger margin needs fewer raises. But two clusters that mirror each other raise their ids in turn, each time by
+/// twice the margin, and the ids should stay small enough for readers of JSON.
+const MARGIN: i64 = 5_000_000;
 
 /// Returns the value to which the cluster's next producer id must be raised, or `None` if it is high enough. `copied`
 /// is the highest producer id in mirrored records, or -1.

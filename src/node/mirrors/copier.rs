@@ -114,11 +114,24 @@ impl Copier {
         progress.any(|(_, it)| it.problem.is_some() && !it.has_failed)
     }
 
+    /// Has the cluster's next producer id raised, if it is too close to the ids in the copied records.
+    async fn raise_producer_id(&mut self, image: &Image) -> Result<()> {
+        let producer_id = self.shared.highest_producer_id();
+        let next_id = image.next_producer_id.map_or(0, |id| id.0);
+        if raised_next_id(next_id, producer_id).is_some() {
+            let raise = Change::Raise { mirror: self.mirror.name.clone(), epochs: Vec::new(), producer_id };
+            self.mirror.all.change(raise).await?;
+        }
+        Ok(())
+    }
+
     async fn assign(&mut self, image: &Image, led: &[Led<'_>]) -> Result<()> {
+        // Do this first, because it is needed even if the source has died.
+        self.raise_producer_id(image).await?;
         let names: BTreeSet<TopicName> = led.iter().map(|it| it.partition.id.topic.clone()).collect_set();
         let (asked_at, source) = (uptime(), self.mirror.source(&mut self.source).await?);
         let listing = self.mirror.list(source, Some(names.into_iter().collect())).await?;
-        let (seen_epochs, producer_id) = self.shared.take_highest();
+        let seen_epochs = self.shared.take_highest_epochs();
         let (mut routes, mut epochs, mut unfit) = (BTreeMap::<i32, Vec<Route>>::new(), Vec::new(), Vec::new());
         let notes = self.mirror.notes.clone();
         for one in led {
@@ -148,9 +161,8 @@ impl Copier {
             }
         }
         self.hand_over(&listing, routes, asked_at);
-        let next_id = image.next_producer_id.map_or(0, |id| id.0);
-        if !epochs.is_empty() || raised_next_id(next_id, producer_id).is_some() {
-            self.mirror.all.change(Change::Raise { mirror: self.mirror.name.clone(), epochs, producer_id }).await?;
+        if !epochs.is_empty() {
+            self.mirror.all.change(Change::Raise { mirror: self.mirror.name.clone(), epochs, producer_id: -1 }).await?;
         }
         self.fail(&listing, unfit).await
     }

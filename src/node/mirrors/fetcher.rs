@@ -75,8 +75,13 @@ impl Shared {
         }
     }
 
-    pub fn take_highest(&self) -> (BTreeMap<Key, LeaderEpoch>, i64) {
-        (std::mem::take(&mut *self.epochs.lock()), self.highest_producer_id.lock().unwrap_or(-1))
+    pub fn take_highest_epochs(&self) -> BTreeMap<Key, LeaderEpoch> {
+        std::mem::take(&mut *self.epochs.lock())
+    }
+
+    /// Returns the highest producer id in the copied records, or -1.
+    pub fn highest_producer_id(&self) -> i64 {
+        self.highest_producer_id.lock().unwrap_or(-1)
     }
 }
 
