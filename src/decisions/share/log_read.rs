@@ -1,9 +1,8 @@
 //! The batch headers that a read of the log found. They are all that is needed to acquire records.
 //!
-//! A share group never returns to an offset that it has passed over. A consumer verifies the batches that it gets, but
-//! nobody would notice if a damaged header made the broker archive records without sending them. So a read in which
-//! [`LogRead::needs_check`] is true must be repeated with a check for damage, and only what
-//! [`LogRead::keep_confirmed`] leaves of it may be used.
+//! A share group never returns to an offset that it has passed over. Nobody would notice if a damaged header made the
+//! broker or a consumer pass over records. So a read in which [`LogRead::needs_check`] is true must be repeated with a
+//! check for damage, and only what [`LogRead::keep_confirmed`] leaves of it may be used.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -41,14 +40,10 @@ pub struct LogRead {
 impl LogRead {
     /// Returns true if these headers claim that some offset has no record to deliver, or reach beyond the read's end.
     pub fn needs_check(&self) -> bool {
-        // A control batch that follows a record is sent along with that record.
-        if self.batches.first().is_some_and(|batch| batch.is_control) {
-            return true;
-        }
         let mut next = self.from;
         for (batch, is_aborted) in self.with_aborts() {
             let follows_gap = batch.offsets.start > next;
-            let lacks_records = batch.is_empty || !batch.is_full;
+            let lacks_records = batch.is_control || batch.is_empty || !batch.is_full;
             if follows_gap || lacks_records || is_aborted || batch.offsets.end > self.end {
                 return true;
             }

@@ -13,8 +13,7 @@ fn read(batches: &[LogBatch]) -> LogRead {
 #[test]
 fn a_dense_read_needs_no_check() {
     let committed = LogBatch { transaction_of: Some(ProducerId(8)), ..batch(12..20) };
-    let marker = LogBatch { is_control: true, transaction_of: Some(ProducerId(8)), ..batch(20..21) };
-    assert!(!read(&[batch(8..12), committed, marker, batch(21..30)]).needs_check());
+    assert!(!read(&[batch(8..12), committed, batch(20..30)]).needs_check());
 }
 
 #[test]
@@ -27,6 +26,7 @@ fn whatever_passes_over_an_offset_needs_a_check() {
         vec![batch(10..12), LogBatch { is_empty: true, ..batch(12..15) }],
         vec![batch(10..12), LogBatch { transaction_of: Some(ProducerId(7)), ..batch(12..15) }],
         vec![LogBatch { is_control: true, ..batch(10..11) }, batch(11..12)],
+        vec![batch(10..12), LogBatch { is_control: true, ..batch(12..13) }],
     ] {
         assert!(read(&batches).needs_check(), "{batches:?}");
     }
