@@ -9,7 +9,7 @@ use client::cluster::Cluster;
 use client::leaders::{self, LATEST};
 use client::protocol::string;
 use kafka_protocol::messages::ListGroupsRequest;
-use model::{InternalTopic, TopicPartition};
+use model::{ErrorCode, InternalTopic, TopicPartition};
 use sorting::Collect as _;
 
 use super::problem::{Problem, Severity, problem};
@@ -44,6 +44,7 @@ pub async fn beyond_the_end(
     let served: BTreeSet<&TopicPartition> = served.iter().collect_set();
     let groups = share_groups(cluster, brokers).await;
     let mut starts = BTreeMap::new();
+    let mut denied = Vec::new();
     for (group, progress) in share::progress(cluster, &Vec::from_iter(&groups)).await {
         match progress {
             Ok(mut progress) => {
@@ -51,8 +52,12 @@ pub async fn beyond_the_end(
                 cluster.missing().add_partitions(WHAT, true, leaders::failures(&progress));
                 starts.insert(group, progress);
             }
+            Err(error) if error.is(ErrorCode::GroupAuthorizationFailed) => denied.push(error),
             Err(error) => cluster.missing().add_detail(format!("{WHAT} of group {group}"), &error),
         }
+    }
+    if let Some(error) = denied.first() {
+        cluster.missing().add_detail(format!("{WHAT} of {} of the share groups", denied.len()), error);
     }
     // Ask for the ends last. Otherwise a group that keeps up with its producers would seem to be ahead of them.
     let wanted = leaders::at(starts.values().flat_map(BTreeMap::keys), LATEST);
