@@ -1,6 +1,6 @@
 //! States whose records were lost.
 
-use machine::own_logs::OwnLogs;
+use machine::own_logs::{NoLogs, OwnLogs};
 
 use super::*;
 
@@ -69,4 +69,15 @@ fn a_load_lowers_a_start_offset_unless_it_was_set_beyond_the_end() {
     let lowered = Lowered { key: key(0), from: Offset(600), to: Offset(100) };
     assert_eq!(kit.event(Event::Loaded), [Effect::ReportLowered(vec![lowered])]);
     assert_eq!([kit.start_of(0), kit.start_of(1)], [100, 601]);
+}
+
+#[test]
+fn a_read_while_the_log_is_offline_does_not_hide_a_later_loss() {
+    let mut kit = starting_at(600);
+    kit.shard.machine_mut().logs = Arc::new(NoLogs);
+    assert!(kit.on(0, Read(LeaderEpoch(1))).is_ok());
+
+    kit.end_log_at(100);
+    let lowered = Lowered { key: key(0), from: Offset(600), to: Offset(100) };
+    assert_eq!(kit.event(Event::Loaded), [Effect::ReportLowered(vec![lowered])]);
 }
