@@ -131,7 +131,8 @@ fn only_the_open_transaction_has_retries_after_a_restart_or_a_change_of_leader()
         [(0, &[REFUSED, REFUSED, Ok(3)]), (3, &[REFUSED, REFUSED, Ok(3), Ok(4), Ok(5), Ok(6)])];
     for (open, expected) in cases {
         for event in ["crash", "stop", "Kafka's stop", "change of leader"] {
-            let (dir, follower_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+            let dir = tempfile::tempdir().unwrap();
+            let follower_dir = tempfile::tempdir().unwrap();
             let log = unclean(&dir, small());
             for sequence in 0..2 + open {
                 send_in_transaction(&log, EPOCH, sequence).unwrap();
