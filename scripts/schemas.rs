@@ -76,11 +76,11 @@ fn generate() -> Result<Files> {
 
     add("src/types/wire/api_key/keys.rs", "The keys of all of Kafka's APIs.", &api_keys::module(&schemas)?)?;
 
-    // An API that is declared here as a whole also gets both of its shapes.
-    let whole_apis = choices::MESSAGES.iter().map(|(name, _)| *name).filter(|name| !schemas.has(name));
     for file in choices::SHAPES {
         let mut names: Vec<&str> = file.names.split_whitespace().collect();
-        names.extend(whole_apis.clone().filter(|_| file.with_messages));
+        if file.with_messages {
+            names.extend(choices::MESSAGES);
+        }
         names.sort_unstable();
         names.dedup();
         add(file.path, file.doc, &shapes::module(&schemas, &names, file.suffix)?)?;
@@ -88,15 +88,10 @@ fn generate() -> Result<Files> {
 
     let mut declarations = Declarations::default();
     let mut modules = String::new();
-    for (name, first) in choices::MESSAGES {
-        let is_api = !schemas.has(name);
-        let names =
-            if is_api { vec![format!("{name}Request"), format!("{name}Response")] } else { vec![(*name).into()] };
-        let messages = names.iter().map(|name| schemas.get(name, *first)).collect::<Result<Vec<_>>>()?;
+    for name in choices::MESSAGES {
+        let messages = [schemas.get(&format!("{name}Request"))?, schemas.get(&format!("{name}Response"))?];
         let mut code = declarations.module(&messages, "crate")?;
-        if is_api {
-            code += &format!("\nschema::api!({});\n", names.join(", "));
-        }
+        code += &format!("\nschema::api!({name}Request, {name}Response);\n");
         let module = name.to_snake_case();
         add(&format!("src/types/wire/messages/{module}.rs"), &format!("{name}."), &code)?;
         modules += &format!("pub mod {module};\n");
@@ -104,7 +99,7 @@ fn generate() -> Result<Files> {
     add("src/types/wire/messages.rs", "The requests and responses that do not come from `kafka-protocol`.", &modules)?;
 
     for file in choices::RECORDS {
-        let records = file.names.split_whitespace().map(|name| schemas.get(name, 0)).collect::<Result<Vec<_>>>()?;
+        let records = file.names.split_whitespace().map(|name| schemas.get(name)).collect::<Result<Vec<_>>>()?;
         let code = declarations.module(&records, "wire")?;
         add(file.path, file.doc, &format!("{}\n{code}", submodules(file.path)))?;
     }

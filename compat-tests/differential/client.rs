@@ -270,23 +270,21 @@ impl Client {
         Ok(result.ok())
     }
 
-    /// Sends a request in a `version` that the kafka-protocol crate does not support yet. `layout` is the older version
-    /// that is used to encode the body. Only the response lines that `keep` accepts are recorded.
+    /// Sends a request, and decodes the response with Kafka's schema. Only the lines that `keep` accepts are recorded.
     ///
     /// # Errors
     /// The same as for [`Client::send`], or Kafka's schemas cannot be fetched.
-    pub fn send_newer<R: Request>(
+    pub fn send_filtered<R: Request>(
         &mut self,
         label: &str,
         version: i16,
-        layout: i16,
         request: &R,
         keep: impl Fn(&str) -> bool,
     ) -> Result<()> {
-        let body = frame(0, layout, request)?;
+        let body = frame(0, version, request)?;
         // Skip the length prefix and the header. They take 19 bytes, including the client id "judge". A flexible header
         // takes one more byte.
-        let body = body.get(19 + usize::from(R::header_version(layout) == 2)..).unwrap_or_default();
+        let body = body.get(19 + usize::from(R::header_version(version) == 2)..).unwrap_or_default();
         self.send_body(label, R::KEY, version, body, |value| {
             let mut lines = value.lines();
             lines.retain(|line| keep(line));

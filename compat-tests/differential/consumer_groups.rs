@@ -14,7 +14,6 @@ use kafka_protocol::messages::{
     OffsetCommitRequest, OffsetFetchRequest,
 };
 use uuid::Uuid;
-use wire::committed_offsets::{OffsetCommit, OffsetFetch};
 
 use super::client::Client;
 use super::requests::{LONG_TIMEOUT_MS, name, s, set, topic};
@@ -424,24 +423,24 @@ fn offsets(client: &mut Client) -> Result<()> {
     ];
     for (label, member, epoch) in cases {
         for version in [2, 8, 9] {
-            client.send(label, version, &OffsetCommit(commit(group, member, epoch, i64::from(version))))?;
+            client.send(label, version, &commit(group, member, epoch, i64::from(version)))?;
         }
         let mut by_id = commit(group, member, epoch, 10);
         by_id.topics.iter_mut().for_each(|topic| *topic = topic.clone().with_name(name("")).with_topic_id(id));
-        client.send(label, 10, &OffsetCommit(by_id))?;
+        client.send(label, 10, &by_id)?;
         let member = (!member.is_empty()).then_some(member);
-        client.send(label, 8, &OffsetFetch(fetch(group, None, -1)))?;
-        client.send(label, 9, &OffsetFetch(fetch(group, member, epoch)))?;
+        client.send(label, 8, &fetch(group, None, -1))?;
+        client.send(label, 9, &fetch(group, member, epoch))?;
     }
-    client.send("without an epoch", 9, &OffsetFetch(fetch(group, Some("a"), -1)))?;
-    client.send("without a member", 9, &OffsetFetch(fetch(group, None, 2)))?;
+    client.send("without an epoch", 9, &fetch(group, Some("a"), -1))?;
+    client.send("without a member", 9, &fetch(group, None, 2))?;
     // Revoking the partitions bumps the member's epoch. The member then commits and fetches with its previous epoch.
     send(client, "revokes partitions", &owns(heartbeat(group, "a", 2), &[(id, &[0, 1])]))?;
-    client.send("at the previous epoch", 9, &OffsetCommit(commit(group, "a", 2, 20)))?;
-    client.send("at the previous epoch", 9, &OffsetFetch(fetch(group, Some("a"), 2)))?;
+    client.send("at the previous epoch", 9, &commit(group, "a", 2, 20))?;
+    client.send("at the previous epoch", 9, &fetch(group, Some("a"), 2))?;
     send(client, "the other gets the assignment", &heartbeat(group, "b", 3))?;
-    client.send("the other", 9, &OffsetCommit(commit(group, "b", 3, 30)))?;
-    client.send("the other at its previous epoch", 9, &OffsetCommit(commit(group, "b", 2, 30)))?;
+    client.send("the other", 9, &commit(group, "b", 3, 30))?;
+    client.send("the other at its previous epoch", 9, &commit(group, "b", 2, 30))?;
     let delete_offsets = |topic: &str| {
         use kafka_protocol::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
         let topic = OffsetDeleteRequestTopic::default()
@@ -456,9 +455,9 @@ fn offsets(client: &mut Client) -> Result<()> {
     for member in ["a", "b"] {
         send(client, "leaves", &heartbeat(group, member, -1))?;
     }
-    client.send("as a non-member of an empty group", 9, &OffsetCommit(commit(group, "", -1, 40)))?;
-    client.send("as a member that has left", 9, &OffsetCommit(commit(group, "a", 3, 50)))?;
-    client.send("as a non-member of an empty group", 9, &OffsetFetch(fetch(group, None, -1)))?;
+    client.send("as a non-member of an empty group", 9, &commit(group, "", -1, 40))?;
+    client.send("as a member that has left", 9, &commit(group, "a", 3, 50))?;
+    client.send("as a non-member of an empty group", 9, &fetch(group, None, -1))?;
     client.send("of an empty group", 0, &delete_offsets(TOPIC))?;
     Ok(())
 }

@@ -220,7 +220,7 @@ fn log_dirs(client: &mut Client) -> Result<()> {
     // Test DescribeLogDirs v5 too, which also reports whether a directory is cordoned (KIP-1066).
     for (label, topics) in [("none", vec![]), ("one", vec![of("f", &[0])]), ("unknown", vec![of("nobody", &[0])])] {
         let request = DescribeLogDirsRequest::default().with_topics(Some(topics));
-        client.send_newer(label, 5, 4, &request, |line| !line.contains("bytes: "))?;
+        client.send_filtered(label, 5, &request, |line| !line.contains("bytes: "))?;
     }
     Ok(())
 }

@@ -14,7 +14,6 @@ use kafka_protocol::messages::{
     DeleteGroupsRequest, FindCoordinatorRequest, GroupId, JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest,
     SyncGroupRequest,
 };
-use wire::committed_offsets::{OffsetCommit, OffsetFetch};
 
 use super::client::Client;
 use super::requests::{name, s, topic};
@@ -228,13 +227,13 @@ fn without_members(client: &mut Client) -> Result<()> {
             .with_topic_id(unknown_id)
             .with_partitions(vec![OffsetCommitRequestPartition::default()]),
     );
-    client.send("by id", 10, &OffsetCommit(by_id))?;
+    client.send("by id", 10, &by_id)?;
     let mut by_id = fetch(group, Some(&[0, 1]));
     for topic in by_id.groups.iter_mut().flat_map(|group| &mut group.topics).flatten() {
         *topic = topic.clone().with_name(name("")).with_topic_id(id);
     }
-    client.send("by id", 10, &OffsetFetch(by_id))?;
-    client.send_sorted("all, by id", 10, &OffsetFetch(fetch(group, None)), |response| {
+    client.send("by id", 10, &by_id)?;
+    client.send_sorted("all, by id", 10, &fetch(group, None), |response| {
         let topics = response.groups.iter_mut().flat_map(|group| &mut group.topics);
         topics.for_each(|topic| topic.partitions.sort_by_key(|it| it.partition_index));
     })?;

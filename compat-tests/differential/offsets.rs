@@ -107,10 +107,9 @@ fn list_all(client: &mut Client, when: &str) -> Result<()> {
             client.send_sorted(&format!("{when} epoch {epoch}"), v, &request, by_index)?;
         }
     }
-    // `kafka-protocol` does not support ListOffsets v11 yet. Use the v10 encoding: v11 only adds a special timestamp
-    // value (KIP-1023).
+    // ListOffsets v11 only adds a special timestamp value (KIP-1023).
     for time in [-1, -2, -6, -7, 150] {
-        client.send_newer(&format!("{when} time {time}"), 11, 10, &list_offsets("o", &[(0, time)]), |_| true)?;
+        client.send_filtered(&format!("{when} time {time}"), 11, &list_offsets("o", &[(0, time)]), |_| true)?;
     }
     for time in (-100..4000).step_by(250) {
         client.send(&format!("{when} many segments, time {time}"), 7, &list_offsets("o-rolls", &[(0, time)]))?;

@@ -140,7 +140,7 @@ impl Producer {
             .with_group_id(GroupId(s(group)))
             .with_producer_id(ProducerId(self.producer_id))
             .with_producer_epoch(self.epoch)
-            .with_generation_id(-1)
+            .with_generation_id_or_member_epoch(-1)
             .with_topics(vec![topic.with_partitions(vec![partition(0), partition(99)])])
     }
 

@@ -15,11 +15,10 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
 use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, BrokerId, CreateTopicsRequest, ElectLeadersRequest, FetchRequest,
-    ListOffsetsRequest, ListOffsetsResponse, MetadataRequest, ResponseHeader,
+    ListOffsetsRequest, MetadataRequest,
 };
-use kafka_protocol::protocol::{Decodable, StrBytes};
+use kafka_protocol::protocol::StrBytes;
 
-use super::connection::frame;
 use super::{Connection, admin, frames};
 use crate::wait::eventually;
 
@@ -216,12 +215,7 @@ pub fn list_offset(connection: &mut Connection, topic: &str, timestamp: i64) -> 
     let partition = ListOffsetsPartition::default().with_timestamp(timestamp);
     let topic = ListOffsetsTopic::default().with_name(admin::name(topic)).with_partitions(vec![partition]);
     let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_timeout_ms(10_000);
-    // The codec ends at v10, which has the same layout.
-    let mut bytes = frame(0, 10, &request.with_topics(vec![topic]))?;
-    bytes.splice(6..8, 11i16.to_be_bytes());
-    let mut response = connection.exchange(bytes)?;
-    ResponseHeader::decode(&mut response, 1)?;
-    let topics = ListOffsetsResponse::decode(&mut response, 10)?.topics;
+    let topics = connection.call(11, &request.with_topics(vec![topic]))?.topics;
     let found = topics.iter().flat_map(|topic| &topic.partitions).next().context("the response has no partition")?;
     ensure!(found.error_code == 0, "ListOffsets returned error {}", found.error_code);
     Ok(found.offset)

@@ -131,7 +131,7 @@ impl Transactional {
             .with_group_id(admin::group(group))
             .with_producer_id(self.producer_id.into())
             .with_producer_epoch(self.epoch)
-            .with_generation_id(-1)
+            .with_generation_id_or_member_epoch(-1)
             .with_topics(vec![topic.with_partitions(vec![partition])])
     }
 

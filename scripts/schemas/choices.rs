@@ -1,41 +1,35 @@
 //! Which of Kafka's schemas are generated, and what Ottla adds to them. Run `cargo x schemas` after a change.
 
-/// The requests and responses that do not come from `kafka-protocol`, mostly because it lacks a version, each with the
-/// first version to declare. Each becomes a module of `wire::messages`.
-///
-/// The name of an API gives both messages, the traits to serve and send them, and both shapes. The name of a single
-/// message gives only its type, for code that converts it to and from the type of `kafka-protocol`.
-pub const MESSAGES: &[(&str, i16)] = &[
-    ("ApiVersions", 0),             // v5: the ids of the cluster and the node (KIP-1242)
-    ("BrokerHeartbeat", 0),         // v2: cordoned directories (KIP-1066)
-    ("DeleteGroups", 0),            // v3: error messages (KIP-1331)
-    ("DescribeLogDirsResponse", 4), // v5: cordoned directories (KIP-1066)
-    ("OffsetCommitRequest", 10),    // v10: topic ids (KIP-848)
-    ("OffsetFetchRequest", 10),     // v10: topic ids (KIP-848)
-    ("TxnOffsetCommit", 0),         // v6: topic ids (KIP-1319)
-    ("WriteTxnMarkers", 1),         // v2: the transaction version (KIP-1228)
+/// The APIs whose messages are generated, so that their fields have the types of the `model` crate. The messages of
+/// all other APIs come from `kafka-protocol`. Each name becomes a module of `wire::messages`, with the request, the
+/// response and the traits to serve and send them. The API also gets both of its shapes.
+pub const MESSAGES: &[&str] = &[
+    "ApiVersions",
+    "BrokerHeartbeat",
+    "TxnOffsetCommit",
+    "WriteTxnMarkers",
     // Share groups (KIP-932).
-    ("AlterShareGroupOffsets", 0),
-    ("DeleteShareGroupOffsets", 0),
-    ("DeleteShareGroupState", 0),
-    ("DescribeShareGroupOffsets", 0),
-    ("InitializeShareGroupState", 0),
-    ("ReadShareGroupState", 0),
-    ("ReadShareGroupStateSummary", 0),
-    ("ShareAcknowledge", 0),
-    ("ShareFetch", 0),
-    ("ShareGroupDescribe", 0),
-    ("ShareGroupHeartbeat", 0),
-    ("WriteShareGroupState", 0),
+    "AlterShareGroupOffsets",
+    "DeleteShareGroupOffsets",
+    "DeleteShareGroupState",
+    "DescribeShareGroupOffsets",
+    "InitializeShareGroupState",
+    "ReadShareGroupState",
+    "ReadShareGroupStateSummary",
+    "ShareAcknowledge",
+    "ShareFetch",
+    "ShareGroupDescribe",
+    "ShareGroupHeartbeat",
+    "WriteShareGroupState",
     // Streams groups (KIP-1071).
-    ("StreamsGroupDescribe", 0),
-    ("StreamsGroupHeartbeat", 0),
-    ("StreamsGroupTopologyDescriptionUpdate", 0),
+    "StreamsGroupDescribe",
+    "StreamsGroupHeartbeat",
+    "StreamsGroupTopologyDescriptionUpdate",
     // Changes to the set of controllers (KIP-853).
-    ("AddRaftVoter", 0),
-    ("RemoveRaftVoter", 0),
-    ("UnregisterController", 0),
-    ("UpdateRaftVoter", 0),
+    "AddRaftVoter",
+    "RemoveRaftVoter",
+    "UnregisterController",
+    "UpdateRaftVoter",
 ];
 
 /// A file of records. It declares the files of records in the folder of its name as its modules.
@@ -133,7 +127,7 @@ pub const SHAPES: &[Shapes] = &[
             AddOffsetsToTxn AddPartitionsToTxn AllocateProducerIds AlterClientQuotas AlterConfigs AlterPartition
             AlterPartitionReassignments AlterReplicaLogDirs AlterUserScramCredentials AssignReplicasToDirs
             BrokerRegistration ConsumerGroupDescribe ConsumerGroupHeartbeat ControllerRegistration CreateAcls
-            CreateDelegationToken CreatePartitions CreateTopics DeleteAcls DeleteRecords DeleteTopics
+            CreateDelegationToken CreatePartitions CreateTopics DeleteAcls DeleteGroups DeleteRecords DeleteTopics
             DescribeAcls DescribeClientQuotas DescribeCluster DescribeConfigs DescribeDelegationToken DescribeGroups
             DescribeLogDirs DescribeProducers DescribeQuorum DescribeTopicPartitions DescribeTransactions
             DescribeUserScramCredentials ElectLeaders EndTxn Envelope ExpireDelegationToken Fetch FetchSnapshot
@@ -149,8 +143,8 @@ pub const SHAPES: &[Shapes] = &[
         with_messages: true,
         names: "
             AddPartitionsToTxn AllocateProducerIds AlterConfigs AlterPartition AssignReplicasToDirs
-            BrokerRegistration ControllerRegistration CreateTopics DeleteTopics DescribeQuorum Envelope Fetch
-            FetchSnapshot IncrementalAlterConfigs ListOffsets Metadata OffsetForLeaderEpoch SaslAuthenticate
+            BrokerRegistration ControllerRegistration CreateTopics DeleteGroups DeleteTopics DescribeQuorum Envelope
+            Fetch FetchSnapshot IncrementalAlterConfigs ListOffsets Metadata OffsetForLeaderEpoch SaslAuthenticate
             SaslHandshake",
     },
     Shapes {

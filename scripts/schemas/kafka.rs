@@ -77,10 +77,6 @@ impl Schemas {
         Self(schemas.into_iter().map(|json| (word(&json["name"]), json)).collect())
     }
 
-    pub fn has(&self, name: &str) -> bool {
-        self.0.contains_key(name)
-    }
-
     /// Returns the names of the requests that have a valid version.
     pub fn requests(&self) -> impl Iterator<Item = &str> {
         let requests = self.0.iter().filter(|(_, json)| json["type"] == "request" && json["validVersions"] != "none");
@@ -93,9 +89,9 @@ impl Schemas {
         Ok((number(&json["apiKey"])?, Versions::parse(&json["flexibleVersions"])?.map(|it| it.min)))
     }
 
-    /// Returns a message in its valid versions from `first` on, without the fields that none of these has.
-    pub fn get(&self, name: &str, first: i16) -> Result<Message> {
-        message(self.json(name)?, first).with_context(|| name.to_owned())
+    /// Returns a message in its valid versions, without the fields that none of these has.
+    pub fn get(&self, name: &str) -> Result<Message> {
+        message(self.json(name)?).with_context(|| name.to_owned())
     }
 
     fn json(&self, name: &str) -> Result<&Json> {
@@ -103,9 +99,8 @@ impl Schemas {
     }
 }
 
-fn message(json: &Json, first: i16) -> Result<Message> {
-    let versions = Versions::parse(&json["validVersions"])?.and_then(|it| it.and(Versions { min: first, ..it }));
-    let versions = versions.with_context(|| format!("there is no valid version from {first} on"))?;
+fn message(json: &Json) -> Result<Message> {
+    let versions = Versions::parse(&json["validVersions"])?.context("there is no valid version")?;
     Ok(Message {
         name: word(&json["name"]),
         key: number(&json["apiKey"])?,

@@ -10,7 +10,7 @@ const COLUMNS: usize = 120;
 pub fn module(schemas: &Schemas, names: &[&str], suffix: &str) -> Result<String> {
     let mut code = "use crate::guard::shapes;\n\nshapes! {\n".to_owned();
     for name in names {
-        let message = schemas.get(&format!("{name}{suffix}"), 0)?;
+        let message = schemas.get(&format!("{name}{suffix}"))?;
         let head = format!("{name}, flexible {}+", message.flexible.unwrap_or(i16::MAX));
         code += &block(&head, &message.fields, 1).context(message.name)?;
     }

@@ -7,7 +7,7 @@ fn schema(name: &str, fields: Json) -> Json {
 }
 
 fn declare(schemas: &Schemas, names: &[&str]) -> Result<String> {
-    let messages = names.iter().map(|name| schemas.get(name, 0)).collect::<Result<Vec<_>>>()?;
+    let messages = names.iter().map(|name| schemas.get(name)).collect::<Result<Vec<_>>>()?;
     Declarations::default().module(&messages, "wire")
 }
 

@@ -5,23 +5,21 @@ use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AlterClientQuotasRequest, AlterConfigsRequest,
     AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, AlterUserScramCredentialsRequest,
     ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, CreateAclsRequest, CreateDelegationTokenRequest,
-    CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteRecordsRequest, DeleteTopicsRequest,
-    DescribeAclsRequest, DescribeClientQuotasRequest, DescribeClusterRequest, DescribeConfigsRequest,
-    DescribeDelegationTokenRequest, DescribeGroupsRequest, DescribeProducersRequest, DescribeQuorumRequest,
-    DescribeTopicPartitionsRequest, DescribeTransactionsRequest, DescribeUserScramCredentialsRequest,
-    ElectLeadersRequest, EndTxnRequest, ExpireDelegationTokenRequest, FetchRequest, FindCoordinatorRequest,
-    GetTelemetrySubscriptionsRequest, HeartbeatRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest,
-    JoinGroupRequest, LeaveGroupRequest, ListConfigResourcesRequest, ListGroupsRequest, ListOffsetsRequest,
-    ListPartitionReassignmentsRequest, ListTransactionsRequest, MetadataRequest, OffsetDeleteRequest,
+    CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteGroupsRequest, DeleteRecordsRequest,
+    DeleteTopicsRequest, DescribeAclsRequest, DescribeClientQuotasRequest, DescribeClusterRequest,
+    DescribeConfigsRequest, DescribeDelegationTokenRequest, DescribeGroupsRequest, DescribeLogDirsRequest,
+    DescribeProducersRequest, DescribeQuorumRequest, DescribeTopicPartitionsRequest, DescribeTransactionsRequest,
+    DescribeUserScramCredentialsRequest, ElectLeadersRequest, EndTxnRequest, ExpireDelegationTokenRequest,
+    FetchRequest, FindCoordinatorRequest, GetTelemetrySubscriptionsRequest, HeartbeatRequest,
+    IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest,
+    ListConfigResourcesRequest, ListGroupsRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest,
+    ListTransactionsRequest, MetadataRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
     OffsetForLeaderEpochRequest, ProduceRequest, PushTelemetryRequest, RenewDelegationTokenRequest,
     SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
-use wire::committed_offsets::{OffsetCommit, OffsetFetch};
-use wire::log_dirs::DescribeLogDirs as DescribeLogDirsRequest;
 use wire::messages::add_raft_voter::AddRaftVoterRequest;
 use wire::messages::alter_share_group_offsets::AlterShareGroupOffsetsRequest;
 use wire::messages::api_versions::ApiVersionsRequest;
-use wire::messages::delete_groups::DeleteGroupsRequest;
 use wire::messages::delete_share_group_offsets::DeleteShareGroupOffsetsRequest;
 use wire::messages::delete_share_group_state::DeleteShareGroupStateRequest;
 use wire::messages::describe_share_group_offsets::DescribeShareGroupOffsetsRequest;
@@ -43,14 +41,14 @@ use wire::txn_markers::WriteTxnMarkersRequest;
 
 use crate::node::Node;
 
-// The documentation of `wire::apis!` explains the `as` and `throttle time` clauses.
+// The documentation of `wire::apis!` explains the `throttle time` clause.
 wire::apis!(Node {
     Produce(ProduceRequest) 3..=13;
     Fetch(FetchRequest) 4..=18;
-    ListOffsets(ListOffsetsRequest) 1..=11 as 10;
+    ListOffsets(ListOffsetsRequest) 1..=11;
     Metadata(MetadataRequest) 0..=13;
-    OffsetCommit(OffsetCommit) 2..=10;
-    OffsetFetch(OffsetFetch) 1..=10;
+    OffsetCommit(OffsetCommitRequest) 2..=10;
+    OffsetFetch(OffsetFetchRequest) 1..=10;
     FindCoordinator(FindCoordinatorRequest) 0..=6;
     JoinGroup(JoinGroupRequest) 0..=9;
     Heartbeat(HeartbeatRequest) 0..=4;
@@ -76,7 +74,7 @@ wire::apis!(Node {
     DescribeConfigs(DescribeConfigsRequest) 1..=4;
     AlterConfigs(AlterConfigsRequest) 0..=2;
     AlterReplicaLogDirs(AlterReplicaLogDirsRequest) 1..=2;
-    DescribeLogDirs(DescribeLogDirsRequest) 1..=5, throttle time |response, ms| response.body.throttle_time_ms = ms;
+    DescribeLogDirs(DescribeLogDirsRequest) 1..=5;
     SaslAuthenticate(SaslAuthenticateRequest) 0..=2, throttle time |_, _| {};
     CreatePartitions(CreatePartitionsRequest) 0..=3;
     CreateDelegationToken(CreateDelegationTokenRequest) 1..=3;

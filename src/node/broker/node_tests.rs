@@ -235,7 +235,7 @@ impl Pair {
 
 /// Sends a request over its own connection.
 pub(crate) async fn send<R: Request>(address: SocketAddr, version: i16, request: R) -> R::Response {
-    TestClient::connect(address).await.send(version, version, &request).await
+    TestClient::connect(address).await.send(version, &request).await
 }
 
 /// Waits until `condition` returns true, at most 20 seconds.

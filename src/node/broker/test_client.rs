@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 
-use bytes::BytesMut;
 use client::{RequestSender, ResponseReceiver};
 use kafka_protocol::messages::ResponseHeader;
 use kafka_protocol::protocol::{Decodable, HeaderVersion, Request};
@@ -30,27 +29,25 @@ impl TestClient {
         Self { requests, responses }
     }
 
-    /// Sends a request with `version` in its header, and returns the response. `layout` is the version used to encode
-    /// the request and decode the response. Panics if the response has bytes left over.
-    pub async fn send<R: Request>(&mut self, version: i16, layout: i16, request: &R) -> R::Response {
-        self.write(version, layout, request).await;
-        self.read::<R>(version, layout).await
+    /// Sends a request and returns the response. Panics if the response has bytes left over.
+    pub async fn send<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
+        self.write(version, request).await;
+        self.read::<R>(version).await
     }
 
     /// Sends a request without waiting for its response.
-    pub async fn write<R: Request>(&mut self, version: i16, layout: i16, request: &R) {
-        let mut frame = BytesMut::from(wire::client::encode_request(request, layout, CORRELATION_ID, "test").unwrap());
-        frame[6..8].copy_from_slice(&version.to_be_bytes());
+    pub async fn write<R: Request>(&mut self, version: i16, request: &R) {
+        let frame = wire::client::encode_request(request, version, CORRELATION_ID, "test").unwrap();
         self.requests.send(&frame).await.unwrap();
     }
 
     /// Returns the next response.
-    pub async fn read<R: Request>(&mut self, version: i16, layout: i16) -> R::Response {
+    pub async fn read<R: Request>(&mut self, version: i16) -> R::Response {
         let name = format!("API {} version {version}", R::KEY);
         let mut frame = self.responses.next().await.unwrap_or_else(|error| panic!("{name}: {error}"));
-        let header = ResponseHeader::decode(&mut frame, R::Response::header_version(layout)).unwrap();
+        let header = ResponseHeader::decode(&mut frame, R::Response::header_version(version)).unwrap();
         assert_eq!(header.correlation_id, CORRELATION_ID, "{name}");
-        let response = R::Response::decode(&mut frame, layout).unwrap_or_else(|error| panic!("{name}: {error}"));
+        let response = R::Response::decode(&mut frame, version).unwrap_or_else(|error| panic!("{name}: {error}"));
         assert!(frame.is_empty(), "{name}: {} bytes are left over", frame.len());
         response
     }

@@ -1,8 +1,9 @@
 //! Validates the length fields of a request or response before the codec crate (kafka-protocol) decodes it.
 //!
-//! The codec allocates memory for an array's declared length before it reads any element, so a request of 20 bytes
-//! could make it allocate gigabytes. The check walks over the request's [`Shape`]; it takes a few nanoseconds per field
-//! and no memory.
+//! The codec accepts an array that declares as many elements as the frame has bytes left, and reserves memory for all
+//! of them before it reads the first. A decoded element can take over a hundred bytes, so a request of 20 MB could make
+//! it allocate gigabytes. The check walks over the request's [`Shape`]; it takes a few nanoseconds per field and no
+//! memory.
 
 mod invalid_utf8;
 

@@ -18,7 +18,6 @@
 
 mod api_key;
 pub mod client;
-pub mod committed_offsets;
 mod compression_ratios;
 mod context;
 pub mod control_shapes;
@@ -26,7 +25,6 @@ mod error_codes;
 pub mod fetch;
 pub mod guard;
 mod listing;
-pub mod log_dirs;
 pub mod messages;
 pub mod own_fields;
 mod rejected_batches;

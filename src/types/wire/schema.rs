@@ -1,9 +1,9 @@
 //! Declares Kafka's messages and records, one line per field: [`schema!`] generates the type, its encoding in every
 //! version, and a [`Layout`] that describes its fields.
 //!
-//! The codec crate (kafka-protocol) lacks the newest messages and the records of Kafka's internal topics. These are
-//! declared with `schema!` instead, by `cargo x schemas`. Only Ottla's own messages are declared by hand. The notation
-//! is based on Kafka's JSON schemas:
+//! The codec crate (kafka-protocol) lacks the records of Kafka's internal topics, and its messages cannot hold the
+//! types of the `model` crate. So `cargo x schemas` declares those records and some messages with `schema!`. Only
+//! Ottla's own messages are declared by hand. The notation is based on Kafka's JSON schemas:
 //!
 //! ```text
 //! schema! {

@@ -180,9 +180,6 @@ pub enum InvalidRequest {
 
 /// How a node serves one API: a row of [`apis!`](crate::apis).
 pub struct Route<N: ApiRequestHandler> {
-    /// The newest version of this API that the `kafka_protocol` crate supports. Any later version that the node serves
-    /// has the same wire format, so it is decoded and encoded as version `newest_layout`.
-    pub newest_layout: i16,
     /// Calls [`Incoming::decode`] with the API's types.
     pub decode: for<'a> fn(Incoming<'a, N>) -> DecodeResult<'a, N::Slice>,
 }
@@ -192,10 +189,6 @@ pub struct Incoming<'a, N> {
     node: &'a N,
     context: &'a Context,
     body: Bytes,
-    /// The version as which the body is decoded.
-    body_layout: i16,
-    /// The version as which the response is encoded.
-    response_layout: i16,
     /// The size of the request in bytes, as it was sent.
     size: usize,
 }
@@ -217,9 +210,9 @@ impl<'a, N: ApiRequestHandler> Incoming<'a, N> {
         N: Handle<R>,
     {
         let Self { node, context, .. } = self;
-        let request = R::decode(&mut self.body, self.body_layout)?;
+        let request = R::decode(&mut self.body, context.version())?;
         let quota = node.throttle_time(context, self.size);
-        let encoder = ResponseEncoder::new(context.correlation_id(), self.response_layout, quota);
+        let encoder = ResponseEncoder::new(context.correlation_id(), context.version(), quota);
         let has_long_response = node.has_long_response(context, &request);
         let respond = Box::pin(async move {
             let response = node.handle(context, request).await;
@@ -256,17 +249,14 @@ fn decode<'a, N: ApiRequestHandler>(
     context: &'a Context,
     body: Bytes,
 ) -> DecodeResult<'a, N::Slice> {
-    let layout = context.version().min(route.newest_layout);
     let size = context.header_size() + body.len();
-    let decode_as = |body, body_layout| {
-        (route.decode)(Incoming { node, context, body, body_layout, response_layout: layout, size })
-    };
+    let decode_body = |body| (route.decode)(Incoming { node, context, body, size });
     if context.is_unknown_api_versions() {
         // Ignore the body and decode an empty ApiVersions v0 request.
-        return decode_as(Bytes::new(), 0);
+        return decode_body(Bytes::new());
     }
-    decode_as(body.clone(), layout).or_else(|error| {
+    decode_body(body.clone()).or_else(|error| {
         let valid_utf8 = guard::replace_invalid_utf8(context.shape(), context.version(), &body).ok_or(error)?;
-        decode_as(Bytes::from(valid_utf8), layout)
+        decode_body(Bytes::from(valid_utf8))
     })
 }

@@ -124,12 +124,8 @@ fn varint(frame: &mut Bytes) -> Result<u32, HeaderError> {
 /// Declares the APIs of a node: one row per API with its versions.
 ///
 /// Both `APIS` (for ApiVersions) and `dispatch` are generated from these rows, so advertising an API without a handler
-/// is a compile error. A row may end with these clauses:
-///
-/// - `as N`: decode and encode versions above N as version N. Use it when the codec (`kafka-protocol`) stops at N and
-///   the later versions have the same layout.
-/// - `throttle time f`: call `f` to set the throttle time. Use it when the response has no top-level
-///   `throttle_time_ms` field.
+/// is a compile error. A row may end with the clause `throttle time f`, which calls `f` to set the throttle time. Use
+/// it when the response has no top-level `throttle_time_ms` field.
 #[macro_export]
 macro_rules! apis {
     (@throttle_time $request:ty,) => {
@@ -139,7 +135,7 @@ macro_rules! apis {
         let set: fn(&mut <$request as ::kafka_protocol::protocol::Request>::Response, i32) = $set;
         set
     }};
-    ($broker:ty { $( $api:ident($request:ty) $min:literal ..= $max:literal $(as $layout:literal)?
+    ($broker:ty { $( $api:ident($request:ty) $min:literal ..= $max:literal
         $(, throttle time $set:expr)?; )* }) => {
         /// All supported APIs and their versions.
         pub const APIS: &[$crate::Api] = &[$( $crate::Api {
@@ -157,7 +153,6 @@ macro_rules! apis {
         ) -> Result<$crate::EncodedResponse<<$broker as $crate::ApiRequestHandler>::Slice>, $crate::InvalidRequest> {
             let route: $crate::Route<$broker> = match context.key() {
                 $( $crate::ApiKey::$api => $crate::Route {
-                    newest_layout: [$($layout,)? $max][0],
                     decode: |request| request.decode::<$request>($crate::apis!(@throttle_time $request, $($set)?)),
                 }, )*
                 _ => return Err($crate::InvalidRequest::NotServed),

@@ -255,7 +255,7 @@ impl Instance {
             .with_group_id(GroupId(string(&self.id)))
             .with_producer_id(self.producer.id.into())
             .with_producer_epoch(self.producer.epoch)
-            .with_generation_id(-1)
+            .with_generation_id_or_member_epoch(-1)
             .with_topics(vec![topic.with_partitions(vec![partition])]);
         let (to, version) = (To::Group(self.id.clone()), if self.is_version_2 { 5 } else { 3 });
         let reply = client.call(&to, version, &request, |response| {

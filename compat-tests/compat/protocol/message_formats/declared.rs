@@ -31,7 +31,6 @@ const SETS: &[Set] = &[
         must_declare: |schema| is_record(schema) && schema.name.starts_with("Transaction"),
     },
     Set { layouts: wire::broker_heartbeat::LAYOUTS, must_declare: |_| false },
-    Set { layouts: wire::messages::delete_groups::LAYOUTS, must_declare: |_| false },
     Set { layouts: wire::messages::txn_offset_commit::LAYOUTS, must_declare: |_| false },
     Set { layouts: wire::messages::unregister_controller::LAYOUTS, must_declare: |_| false },
     Set { layouts: wire::txn_markers::LAYOUTS, must_declare: |_| false },

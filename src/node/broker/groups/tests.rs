@@ -104,7 +104,7 @@ async fn an_offset_fetch_that_times_out_returns_not_coordinator() {
     assert_eq!(commit(&node).await, Err(ErrorCode::CoordinatorNotAvailable));
     let group = OffsetFetchRequestGroup::default().with_group_id(StrBytes::from_static_str(GROUP).into());
     let request = OffsetFetchRequest::default().with_groups(vec![group.with_topics(None)]).with_require_stable(true);
-    let response = send(address, 9, wire::committed_offsets::OffsetFetch(request)).await;
+    let response = send(address, 9, request).await;
     assert_eq!(response.groups[0].error_code, ErrorCode::NotCoordinator.code());
     running.stop().await.unwrap();
 }

@@ -33,7 +33,7 @@ fn value(page: &str, series: &str) -> f64 {
 async fn create_orders(client: &mut TestClient, partitions: i32) {
     let topic = CreatableTopic::default().with_name(text("orders").into()).with_num_partitions(partitions);
     let request = CreateTopicsRequest::default().with_topics(vec![topic.with_replication_factor(1)]);
-    assert_eq!(client.send(7, 7, &request.with_timeout_ms(10_000)).await.topics[0].error_code, 0);
+    assert_eq!(client.send(7, &request.with_timeout_ms(10_000)).await.topics[0].error_code, 0);
 }
 
 /// Commits an offset of the topic `orders`.
@@ -41,12 +41,12 @@ async fn commit(client: &mut TestClient, group: &str, index: i32, offset: i64) {
     let group = StrBytes::from_string(group.to_owned());
     // Send FindCoordinator first, which creates the offsets topic, and retry until there is a coordinator.
     let find = FindCoordinatorRequest::default().with_coordinator_keys(vec![group.clone()]);
-    while client.send(4, 4, &find).await.coordinators[0].error_code != 0 {}
+    while client.send(4, &find).await.coordinators[0].error_code != 0 {}
     let partition = OffsetCommitRequestPartition::default().with_partition_index(index).with_committed_offset(offset);
     let topic = OffsetCommitRequestTopic::default().with_name(text("orders").into()).with_partitions(vec![partition]);
     let commit = OffsetCommitRequest::default().with_group_id(group.into()).with_topics(vec![topic]);
     let commit = commit.with_generation_id_or_member_epoch(-1);
-    while client.send(8, 8, &commit).await.topics[0].partitions[0].error_code != 0 {}
+    while client.send(8, &commit).await.topics[0].partitions[0].error_code != 0 {}
 }
 
 /// Causes the series that exist only for some clients. Stores no record.
@@ -54,17 +54,17 @@ async fn meet_quotas_and_an_error(client: &mut TestClient, pages: &NodePages, pr
     use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
     use kafka_protocol::messages::{AlterClientQuotasRequest, ApiVersionsRequest, FetchRequest};
     let software = ApiVersionsRequest::default().with_client_software_name(text("test"));
-    client.send(3, 3, &software.with_client_software_version(text("1"))).await;
+    client.send(3, &software.with_client_software_version(text("1"))).await;
     let keys = ["producer_byte_rate", "consumer_byte_rate", "request_percentage"];
     let quotas = keys.map(|key| OpData::default().with_key(text(key)).with_value(1e9));
     let all_users = EntityData::default().with_entity_type(text("user")).with_entity_name(None);
     let entry = EntryData::default().with_entity(vec![all_users]).with_ops(quotas.into());
-    client.send(1, 1, &AlterClientQuotasRequest::default().with_entries(vec![entry])).await;
+    client.send(1, &AlterClientQuotasRequest::default().with_entries(vec![entry])).await;
     let mut to_nowhere = produce.clone();
     to_nowhere.topic_data[0].name = text("absent").into();
     for sent in 1..1_000 {
-        client.send(12, 12, &to_nowhere).await;
-        client.send(12, 12, &FetchRequest::default()).await;
+        client.send(12, &to_nowhere).await;
+        client.send(12, &FetchRequest::default()).await;
         let page = pages.collect().await;
         let errors =
             r#"kafka_network_requestmetrics_errors_total{request="Produce",error="UNKNOWN_TOPIC_OR_PARTITION"}"#;
@@ -100,14 +100,14 @@ async fn share_groups_are_counted_by_state() {
     let dir = tempfile::tempdir().unwrap();
     let running = start(1, &dir, &[("ottla.metrics.listener", "127.0.0.1:0")]).await;
     let mut client = TestClient::connect(running.addresses()[0]).await;
-    client.send(0, 0, &FindCoordinatorRequest::default().with_key(text("workers"))).await;
+    client.send(0, &FindCoordinatorRequest::default().with_key(text("workers"))).await;
     let join = wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest {
         group_id: "workers".into(),
         member_id: "m".into(),
         subscribed_topic_names: Some(vec!["absent".into()]),
         ..Default::default()
     };
-    while client.send(1, 1, &join).await.error_code != 0 {}
+    while client.send(1, &join).await.error_code != 0 {}
 
     let page = NodePages::new(running.metrics_sources().unwrap(), None).collect().await;
     let share = |rest: &str| value(&page, &format!("kafka_server_group_coordinator_metrics_share_group_{rest}"));
@@ -129,7 +129,7 @@ async fn every_metric_is_reported_and_the_traffic_counted() {
     let data = PartitionProduceData::default().with_records(Some(batch.build().unwrap()));
     let topic = TopicProduceData::default().with_name(text("orders").into()).with_partition_data(vec![data]);
     let request = ProduceRequest::default().with_acks(1).with_topic_data(vec![topic]);
-    assert_eq!(client.send(12, 12, &request).await.responses[0].partition_responses[0].error_code, 0);
+    assert_eq!(client.send(12, &request).await.responses[0].partition_responses[0].error_code, 0);
     commit(&mut client, "billing", 0, 2).await;
 
     let pages = NodePages::new(running.metrics_sources().unwrap(), None);
@@ -218,7 +218,7 @@ async fn streams_groups_are_counted_by_state() {
         warmup_tasks: Some(vec![]),
         ..Default::default()
     };
-    assert_eq!(client.send(1, 1, &join).await.error_code, 0);
+    assert_eq!(client.send(1, &join).await.error_code, 0);
 
     let page = NodePages::new(running.metrics_sources().unwrap(), None).collect().await;
     let streams = |rest: &str| value(&page, &format!("kafka_server_group_coordinator_metrics_streams_group_{rest}"));

@@ -9,7 +9,6 @@ use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDi
 use kafka_protocol::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest};
 use model::TopicPartition;
 use storage::log::StorageError;
-use wire::log_dirs::DescribeLogDirs;
 
 use super::*;
 
@@ -47,9 +46,8 @@ async fn alter(of: &Running, topic: &'static str, index: i32, to: &std::path::Pa
 
 /// Returns `(is_future, offset_lag)` for each log of partition 0.
 async fn describe_log_dirs(of: &Running) -> Vec<(bool, i64)> {
-    let response =
-        send(of.addresses()[0], 4, DescribeLogDirs(DescribeLogDirsRequest::default().with_topics(None))).await;
-    let partitions = response.body.results.into_iter().flat_map(|dir| dir.topics).flat_map(|topic| topic.partitions);
+    let response = send(of.addresses()[0], 4, DescribeLogDirsRequest::default().with_topics(None)).await;
+    let partitions = response.results.into_iter().flat_map(|dir| dir.topics).flat_map(|topic| topic.partitions);
     let mut logs: Vec<_> =
         partitions.filter(|it| it.partition_index == 0).map(|it| (it.is_future_key, it.offset_lag)).collect();
     logs.sort_unstable();

@@ -38,15 +38,15 @@ async fn a_request_sees_the_records_that_were_sent_before_it() {
     let mut client = TestClient::connect(pair.leader.addresses()[0]).await;
     let latest = ListOffsetsPartition::default().with_timestamp(-1);
     let topic = ListOffsetsTopic::default().with_name(StrBytes::from(TOPIC).into()).with_partitions(vec![latest]);
-    client.write(PRODUCE, PRODUCE, &idempotent(TOPIC, 0, -1)).await;
-    client.write(PRODUCE, PRODUCE, &idempotent(TOPIC, 1, -1)).await;
-    client.write(7, 7, &ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic])).await;
+    client.write(PRODUCE, &idempotent(TOPIC, 0, -1)).await;
+    client.write(PRODUCE, &idempotent(TOPIC, 1, -1)).await;
+    client.write(7, &ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic])).await;
     until("both batches are appended", || pair.replica(&pair.leader).log().end_offset() == Offset(2)).await;
     pair.publish_to_follower().await;
     for _ in 0..2 {
-        client.read::<ProduceRequest>(PRODUCE, PRODUCE).await;
+        client.read::<ProduceRequest>(PRODUCE).await;
     }
-    assert_eq!(client.read::<ListOffsetsRequest>(7, 7).await.topics[0].partitions[0].offset, 2);
+    assert_eq!(client.read::<ListOffsetsRequest>(7).await.topics[0].partitions[0].offset, 2);
     pair.stop().await;
 }
 
@@ -61,10 +61,10 @@ async fn batches_stay_in_order_whichever_thread_validates_them() {
         requests.push(idempotent_with(TOPIC, sequence, 1, Compression::Gzip, value));
     }
     for request in &requests {
-        client.write(PRODUCE, PRODUCE, request).await;
+        client.write(PRODUCE, request).await;
     }
     for offset in 0..4 {
-        let response = client.read::<ProduceRequest>(PRODUCE, PRODUCE).await;
+        let response = client.read::<ProduceRequest>(PRODUCE).await;
         assert_eq!(response.responses[0].partition_responses[0].base_offset, offset);
     }
     pair.stop().await;
@@ -77,7 +77,7 @@ async fn no_batch_overtakes_one_that_was_rejected_before_the_topic_existed() {
     let address = running.addresses()[0];
     let mut client = TestClient::connect(address).await;
     let mut produce = async |sequence| {
-        let response = client.send(PRODUCE, PRODUCE, &idempotent("new", sequence, 1)).await;
+        let response = client.send(PRODUCE, &idempotent("new", sequence, 1)).await;
         let partition = &response.responses[0].partition_responses[0];
         (ErrorCode::from_code(partition.error_code).unwrap(), partition.base_offset)
     };

@@ -125,7 +125,7 @@ impl Tiered {
             .with_name(StrBytes::from_static_str(TIERED).into())
             .with_partitions(vec![ListOffsetsPartition::default().with_timestamp(timestamp)]);
         let request = ListOffsetsRequest::default().with_replica_id((-2).into()).with_topics(vec![topic]);
-        let response = TestClient::connect(self.pair.leader.addresses()[0]).await.send(11, 10, &request).await;
+        let response = TestClient::connect(self.pair.leader.addresses()[0]).await.send(11, &request).await;
         assert_eq!(response.topics[0].partitions[0].error_code, 0);
         response.topics[0].partitions[0].offset
     }

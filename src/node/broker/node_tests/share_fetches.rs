@@ -125,12 +125,12 @@ impl Worker {
         };
         self.request.max_records = max_records;
         self.request.topics[0].partitions[0].acknowledgement_batches = acknowledgements.iter().map(batch).collect();
-        self.client.write(2, 2, &self.request).await;
+        self.client.write(2, &self.request).await;
         self.request.share_session_epoch += 1;
     }
 
     async fn response(&mut self) -> ShareFetchResponse {
-        self.client.read::<ShareFetchRequest>(2, 2).await
+        self.client.read::<ShareFetchRequest>(2).await
     }
 
     /// Returns the first offset, last offset and delivery count of the records in the next response.

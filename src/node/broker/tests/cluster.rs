@@ -31,7 +31,7 @@ const CLUSTER: &str = "b3R0bGEtdGVzdC1vZi0zIA";
 
 /// Sends a request to a node on this machine, over a new connection.
 async fn send<R: Request>(port: u16, version: i16, request: R) -> R::Response {
-    TestClient::connect((Ipv4Addr::LOCALHOST, port).into()).await.send(version, version, &request).await
+    TestClient::connect((Ipv4Addr::LOCALHOST, port).into()).await.send(version, &request).await
 }
 
 /// Returns the wall-clock time at which the node at `index` starts.

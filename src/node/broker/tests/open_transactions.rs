@@ -22,7 +22,6 @@ use kafka_protocol::protocol::{Request, StrBytes};
 use model::batch::{BatchBuilder, BatchSettings};
 use model::{ErrorCode, PartitionIndex, ProducerEpoch, ProducerId, Sequence, Timestamp};
 use tokio::runtime::Handle;
-use wire::committed_offsets::OffsetFetch;
 use wire::txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
 
 const PRODUCER: i64 = 1000;
@@ -59,7 +58,7 @@ impl Client {
     }
 
     fn send<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
-        Handle::current().block_on(self.0.send(version, version, request))
+        Handle::current().block_on(self.0.send(version, request))
     }
 
     /// Produces a record in a transaction. Returns its offset.
@@ -154,7 +153,7 @@ impl Client {
         let group = OffsetFetchRequestGroup::default().with_group_id(GroupId(text(GROUP)));
         let group = group.with_topics(Some(vec![topic]));
         let request = OffsetFetchRequest::default().with_groups(vec![group]).with_require_stable(true);
-        let mut response = self.send(9, &OffsetFetch(request));
+        let mut response = self.send(9, &request);
         let partition = response.groups.remove(0).topics.remove(0).partitions.remove(0);
         match ErrorCode::from_code(partition.error_code).unwrap() {
             ErrorCode::None => Ok(partition.committed_offset),

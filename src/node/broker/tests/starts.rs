@@ -86,7 +86,7 @@ async fn run_with_topic(dir: &Path) -> impl Fn() -> NodeConfig {
     let topic = CreatableTopic::default().with_name(TopicName("orders".into()));
     let topic = topic.with_num_partitions(1).with_replication_factor(1);
     let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
-    assert_eq!(TestClient::connect(node.addresses()[0]).await.send(7, 7, &request).await.topics[0].error_code, 0);
+    assert_eq!(TestClient::connect(node.addresses()[0]).await.send(7, &request).await.topics[0].error_code, 0);
     node.stop().await.unwrap();
     config
 }

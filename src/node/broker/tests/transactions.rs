@@ -57,7 +57,7 @@ impl Client {
     }
 
     fn send<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
-        Handle::current().block_on(self.0.send(version, version, request))
+        Handle::current().block_on(self.0.send(version, request))
     }
 
     fn create_topic(&mut self) {

@@ -3,50 +3,54 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kafka_protocol::messages::DescribeLogDirsResponse;
-use kafka_protocol::messages::describe_log_dirs_response::{DescribeLogDirsPartition, DescribeLogDirsTopic};
+use kafka_protocol::messages::describe_log_dirs_response::{
+    DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
+};
+use kafka_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use model::acl::AclOperation;
 use model::{ErrorCode, Offset, TopicName, TopicPartition};
 use replicas::ReplicaManager;
 use requests::FileSlice;
 use requests::text::{text, topic_name};
-use wire::log_dirs::{DescribeLogDirs, Dir, Response};
 use wire::own_fields::{self, DirectoryShortages, RemoteLog, ReplicaQuery, TaggedFields};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::node::Node;
 
-impl Handle<DescribeLogDirs> for Node {
-    async fn handle(&self, context: &Context, request: DescribeLogDirs) -> HandlerResponse<Response, FileSlice> {
-        let (rights, query) =
-            (self.authorization(context), own_fields::get::<ReplicaQuery>(&request.0.unknown_tagged_fields));
-        let is_only_query = query.is_some() && request.0.topics.as_ref().is_some_and(Vec::is_empty);
+impl Handle<DescribeLogDirsRequest> for Node {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeLogDirsRequest,
+    ) -> HandlerResponse<DescribeLogDirsResponse, FileSlice> {
+        let rights = self.authorization(context);
+        let query = own_fields::get::<ReplicaQuery>(&request.unknown_tagged_fields);
+        let is_only_query = query.is_some() && request.topics.as_ref().is_some_and(Vec::is_empty);
         let is_from_broker = is_only_query && self.security.may_replicate(context);
         if !is_from_broker && !rights.cluster(AclOperation::Describe) {
             let error = ErrorCode::ClusterAuthorizationFailed.code();
-            let body = DescribeLogDirsResponse::default().with_error_code(error);
-            return Response { body, cordoned: Vec::new() }.into();
+            return DescribeLogDirsResponse::default().with_error_code(error).into();
         }
         let query = query.map(|it| if is_from_broker { it } else { ReplicaQuery { producers_below: Offset(0), ..it } });
         let fields = query.map(|query| own_fields::with(&self.replicas.healing.reports(&query)));
         let mut body = DescribeLogDirsResponse::default().with_unknown_tagged_fields(fields.unwrap_or_default());
         if is_only_query {
-            return Response::from(body).into();
+            return body.into();
         }
-        requests::troubles::answer(&request.0.unknown_tagged_fields, &mut body.unknown_tagged_fields);
-        if own_fields::is_requested::<own_fields::NodeTroubles>(&request.0.unknown_tagged_fields) {
+        requests::troubles::answer(&request.unknown_tagged_fields, &mut body.unknown_tagged_fields);
+        if own_fields::is_requested::<own_fields::NodeTroubles>(&request.unknown_tagged_fields) {
             own_fields::insert(&mut body.unknown_tagged_fields, &self.replicas.healing.dropped_records());
         }
         let mut requested: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
-        for topic in request.0.topics.iter().flatten() {
+        for topic in request.topics.iter().flatten() {
             requested.entry(topic.topic.as_str()).or_default().extend(&topic.partitions);
         }
-        let wants_remote = own_fields::is_requested::<RemoteLog>(&request.0.unknown_tagged_fields);
+        let wants_remote = own_fields::is_requested::<RemoteLog>(&request.unknown_tagged_fields);
         let mut results = Vec::new();
-        let mut cordoned = Vec::new();
-        for dir in self.replicas.logs.describe(request.0.topics.is_some().then_some(&requested)) {
-            cordoned.push(dir.is_cordoned);
-            let described = Dir::default().with_log_dir(text(dir.path.to_string_lossy()));
+        for dir in self.replicas.logs.describe(request.topics.is_some().then_some(&requested)) {
+            let described = DescribeLogDirsResult::default()
+                .with_log_dir(text(dir.path.to_string_lossy()))
+                .with_is_cordoned(dir.is_cordoned);
             if dir.is_offline {
                 results.push(described.with_error_code(ErrorCode::KafkaStorageError.code()));
                 continue;
@@ -73,12 +77,12 @@ impl Handle<DescribeLogDirs> for Node {
                 DescribeLogDirsTopic::default().with_name(topic_name(&name)).with_partitions(partitions)
             });
             let mut described = described.with_topics(topics.collect());
-            if own_fields::is_requested::<DirectoryShortages>(&request.0.unknown_tagged_fields) {
+            if own_fields::is_requested::<DirectoryShortages>(&request.unknown_tagged_fields) {
                 described.unknown_tagged_fields = shortage_in(&self.replicas, &dir.path);
             }
             results.push(described.with_total_bytes(dir.total_bytes).with_usable_bytes(dir.usable_bytes));
         }
-        Response { body: body.with_results(results), cordoned }.into()
+        body.with_results(results).into()
     }
 }
 

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 
 use coordinator_runtime::coordinator_result;
 use groups::DeleteGroup;
+use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
+use kafka_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 use model::ErrorCode;
 use model::acl::AclOperation;
 use requests::FileSlice;
 use requests::audit::Caller;
-use wire::messages::delete_groups::{DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::handlers::audit;
@@ -29,7 +30,7 @@ impl Handle<DeleteGroupsRequest> for Node {
                 return (group, None, Err(ErrorCode::GroupAuthorizationFailed));
             }
             let old = OldOffsets::ask(self, &group, None);
-            let pending = self.groups.send(&group, DeleteGroup(group.clone()));
+            let pending = self.groups.send(&group, DeleteGroup(group.to_string()));
             (group, pending.is_ok().then_some(old), pending)
         });
         let pending: Vec<_> = pending.collect();
@@ -41,9 +42,9 @@ impl Handle<DeleteGroupsRequest> for Node {
                 if let Some(old) = old {
                     log_deletion(&caller, error, &group, &old.get().await);
                 }
-                results.push(DeletableGroupResult { group_id: group, error_code: error.code(), ..Default::default() });
+                results.push(DeletableGroupResult::default().with_group_id(group).with_error_code(error.code()));
             }
-            DeleteGroupsResponse { results, ..Default::default() }
+            DeleteGroupsResponse::default().with_results(results)
         })
     }
 }

@@ -5,7 +5,7 @@ use groups::{CommitPartition, CommitTopic, RejectedOffset};
 use indexmap::IndexMap;
 use kafka_protocol::messages::offset_commit_request::OffsetCommitRequestTopic;
 use kafka_protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
-use kafka_protocol::messages::{OffsetCommitResponse, TopicName};
+use kafka_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse, TopicName};
 use metadata::{Image, Topic};
 use mirroring::Tag;
 use model::acl::AclOperation;
@@ -14,7 +14,6 @@ use requests::Authorization;
 use requests::FileSlice;
 use requests::audit::Caller;
 use requests::text::owned_or_none;
-use wire::committed_offsets::OffsetCommit;
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::handlers::audit;
@@ -34,11 +33,11 @@ fn is_progress(context: &Context, commit: &groups::OffsetCommit) -> bool {
     is_repeated
 }
 
-impl Handle<OffsetCommit> for Node {
+impl Handle<OffsetCommitRequest> for Node {
     async fn handle(
         &self,
         context: &Context,
-        OffsetCommit(request): OffsetCommit,
+        request: OffsetCommitRequest,
     ) -> HandlerResponse<OffsetCommitResponse, FileSlice> {
         let by_id = context.topics_by_id();
         let (rights, mut errors) = (self.authorization(context), Vec::new());

@@ -17,17 +17,16 @@ use requests::FileSlice;
 use requests::admission::LONG_REQUEST_ENTRIES;
 use requests::list_response::ListResponse;
 use requests::text::{owned_or_none, text, topic_name};
-use wire::committed_offsets::OffsetFetch;
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::groups::PendingGroupReply;
 use crate::node::Node;
 
-impl Handle<OffsetFetch> for Node {
+impl Handle<OffsetFetchRequest> for Node {
     async fn handle(
         &self,
         context: &Context,
-        OffsetFetch(request): OffsetFetch,
+        request: OffsetFetchRequest,
     ) -> HandlerResponse<OffsetFetchResponse, FileSlice> {
         let Some(node) = self.me() else { return HandlerResponse::Close };
         let (by_id, is_batched) = (context.topics_by_id(), context.fetches_many_groups());
@@ -59,7 +58,7 @@ impl Handle<OffsetFetch> for Node {
 
     /// Only a request for all offsets of a group may have a long response. Tools send such requests, whereas consumers
     /// name their partitions.
-    fn has_long_response(&self, context: &Context, OffsetFetch(request): &OffsetFetch) -> bool {
+    fn has_long_response(&self, context: &Context, request: &OffsetFetchRequest) -> bool {
         if context.fetches_many_groups() {
             request.groups.iter().any(|group| group.topics.is_none())
         } else {

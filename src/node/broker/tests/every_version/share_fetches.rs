@@ -16,7 +16,7 @@ async fn a_share_session_is_opened_and_closed_in_every_version() {
     let (address, topic_id) = (node.addresses()[0], TopicId::from_bytes([7; 16]));
     let client = host::task::blocking(move || {
         let client = &mut connect(address);
-        let opened = send_all_versions(client, 2, |version| ShareFetchRequest {
+        let opened = send_all_versions(client, |version| ShareFetchRequest {
             group_id: Some("workers".to_owned()),
             member_id: Some(version.to_string()),
             topics: vec![FetchTopic { topic_id, partitions: vec![FetchPartition::default()], ..Default::default() }],
@@ -31,7 +31,7 @@ async fn a_share_session_is_opened_and_closed_in_every_version() {
             topics: vec![AcknowledgeTopic { topic_id, partitions: partitions.clone(), ..Default::default() }],
             ..Default::default()
         };
-        [opened, send_all_versions(client, 2, close), send_all_versions(client, 2, close)].concat()
+        [opened, send_all_versions(client, close), send_all_versions(client, close)].concat()
     });
     expect![[r#"
         ShareFetch 1-2: ["UNKNOWN_TOPIC_ID"]

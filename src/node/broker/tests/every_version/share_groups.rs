@@ -39,8 +39,8 @@ async fn on_node(test: fn(&mut TestClient, TopicId)) {
         let s = &mut connect(address);
         let topic = create_topics_request::CreatableTopic::default().with_name(name());
         let topic = topic.with_num_partitions(1).with_replication_factor(1);
-        let id = send(s, 7, 7, &CreateTopicsRequest::default().with_topics(vec![topic])).topics[0].topic_id;
-        send(s, 0, 0, &FindCoordinatorRequest::default().with_key(GROUP.into()));
+        let id = send(s, 7, &CreateTopicsRequest::default().with_topics(vec![topic])).topics[0].topic_id;
+        send(s, 0, &FindCoordinatorRequest::default().with_key(GROUP.into()));
         test(s, id.into());
     });
     client.await.unwrap();
@@ -53,16 +53,16 @@ fn join_and_leave(s: &mut TestClient) {
     let join =
         ShareGroupHeartbeatRequest { subscribed_topic_names: Some(vec![name().as_str().into()]), ..member.clone() };
     loop {
-        let joined = send(s, 1, 1, &join);
+        let joined = send(s, 1, &join);
         assert!([0, ErrorCode::CoordinatorLoadInProgress.code()].contains(&joined.error_code), "{joined:?}");
         if joined.assignment.is_some_and(|it| !it.topic_partitions.is_empty()) {
             break;
         }
     }
     let describe = ShareGroupDescribeRequest { group_ids: vec![GROUP.into()], ..Default::default() };
-    let [group] = send(s, 1, 1, &describe).groups.try_into().unwrap();
+    let [group] = send(s, 1, &describe).groups.try_into().unwrap();
     assert_eq!((&*group.group_state, &*group.members[0].member_id), ("Stable", "me"));
-    assert_eq!(send(s, 1, 1, &ShareGroupHeartbeatRequest { member_epoch: -1, ..member }).member_epoch, -1);
+    assert_eq!(send(s, 1, &ShareGroupHeartbeatRequest { member_epoch: -1, ..member }).member_epoch, -1);
 }
 
 /// Builds a request to the share coordinator about partition 0.
@@ -75,22 +75,18 @@ macro_rules! state_request {
 
 fn write_start(s: &mut TestClient, version: i16, id: TopicId, start: i64) {
     let read = state_request!(read::ReadShareGroupStateRequest, ReadStateData, id, Default::default());
-    let state_epoch = send(s, 0, 0, &read).results[0].partitions[0].state_epoch;
+    let state_epoch = send(s, 0, &read).results[0].partitions[0].state_epoch;
     let partition = write::PartitionData { state_epoch, start_offset: Offset(start), ..Default::default() };
     let request = state_request!(write::WriteShareGroupStateRequest, WriteStateData, id, partition);
-    assert_eq!(send(s, version, version, &request).results[0].partitions[0].error_code, 0);
+    assert_eq!(send(s, version, &request).results[0].partitions[0].error_code, 0);
 }
 
 /// Returns the start offset and the lag of each partition of the group.
 fn described(s: &mut TestClient, version: i16) -> Vec<(i64, i64)> {
     let group =
         offsets::DescribeShareGroupOffsetsRequestGroup { group_id: GROUP.into(), topics: None, ..Default::default() };
-    let response = send(
-        s,
-        version,
-        version,
-        &offsets::DescribeShareGroupOffsetsRequest { groups: vec![group], ..Default::default() },
-    );
+    let response =
+        send(s, version, &offsets::DescribeShareGroupOffsetsRequest { groups: vec![group], ..Default::default() });
     assert_eq!(errors(&response), [""; 0]);
     response.groups[0].topics.iter().flat_map(|it| &it.partitions).map(|it| (it.start_offset.0, it.lag)).collect()
 }
@@ -107,7 +103,7 @@ async fn share_groups_work_in_every_version() {
         };
         let request =
             alter::AlterShareGroupOffsetsRequest { group_id: GROUP.into(), topics: vec![topic], ..Default::default() };
-        assert_eq!(errors(&send(s, 0, 0, &request)), [""; 0]);
+        assert_eq!(errors(&send(s, 0, &request)), [""; 0]);
         assert_eq!((described(s, 0), described(s, 1)), (vec![(0, -1)], vec![(0, 0)]));
 
         let partition = read::PartitionData { leader_epoch: LeaderEpoch(0), ..Default::default() };
@@ -116,15 +112,15 @@ async fn share_groups_work_in_every_version() {
             state_request!(summary::ReadShareGroupStateSummaryRequest, ReadStateSummaryData, id, Default::default());
         for (version, start) in [(0, 3), (1, 5)] {
             write_start(s, version, id, start);
-            assert_eq!(send(s, version, version, &summarize).results[0].partitions[0].start_offset, Offset(start));
-            assert_eq!(send(s, 0, 0, &read).results[0].partitions[0].start_offset, Offset(start));
+            assert_eq!(send(s, version, &summarize).results[0].partitions[0].start_offset, Offset(start));
+            assert_eq!(send(s, 0, &read).results[0].partitions[0].start_offset, Offset(start));
         }
         let stale =
             state_request!(initialize::InitializeShareGroupStateRequest, InitializeStateData, id, Default::default());
-        assert_eq!(errors(&send(s, 0, 0, &stale)), ["FENCED_STATE_EPOCH"]);
+        assert_eq!(errors(&send(s, 0, &stale)), ["FENCED_STATE_EPOCH"]);
         let partition = delete::PartitionData { partition: PartitionIndex(1), ..Default::default() };
         let unknown = state_request!(delete::DeleteShareGroupStateRequest, DeleteStateData, id, partition);
-        assert_eq!(errors(&send(s, 0, 0, &unknown)), ["UNKNOWN_TOPIC_OR_PARTITION"]);
+        assert_eq!(errors(&send(s, 0, &unknown)), ["UNKNOWN_TOPIC_OR_PARTITION"]);
 
         let topic =
             forget::DeleteShareGroupOffsetsRequestTopic { topic_name: name().as_str().into(), ..Default::default() };
@@ -133,13 +129,13 @@ async fn share_groups_work_in_every_version() {
             topics: vec![topic],
             ..Default::default()
         };
-        assert_eq!(errors(&send(s, 0, 0, &request)), [""; 0]);
-        assert_eq!((described(s, 1), errors(&send(s, 0, 0, &read))), (vec![], vec!["INVALID_REQUEST"]));
+        assert_eq!(errors(&send(s, 0, &request)), [""; 0]);
+        assert_eq!((described(s, 1), errors(&send(s, 0, &read))), (vec![], vec!["INVALID_REQUEST"]));
 
         join_and_leave(s);
         let request = DeleteGroupsRequest::default().with_groups_names(vec![super::StrBytes::from(GROUP).into()]);
-        assert_eq!(errors(&send(s, 2, 2, &request)), [""; 0]);
-        assert_eq!(errors(&send(s, 0, 0, &read)), ["INVALID_REQUEST"], "the state should be gone with the group");
+        assert_eq!(errors(&send(s, 2, &request)), [""; 0]);
+        assert_eq!(errors(&send(s, 0, &read)), ["INVALID_REQUEST"], "the state should be gone with the group");
     })
     .await;
 }
@@ -152,14 +148,14 @@ async fn the_share_state_is_pruned_to_the_last_snapshot_and_goes_with_its_topic(
             let topic = list_offsets_request::ListOffsetsTopic::default().with_partitions(vec![earliest]);
             let topic = topic.with_name(super::StrBytes::from("__share_group_state").into());
             let request = ListOffsetsRequest::default().with_topics(vec![topic]);
-            while send(s, 5, 5, &request).topics[0].partitions[0].offset < offset {}
-            assert_eq!(send(s, 5, 5, &request).topics[0].partitions[0].offset, offset);
+            while send(s, 5, &request).topics[0].partitions[0].offset < offset {}
+            assert_eq!(send(s, 5, &request).topics[0].partitions[0].offset, offset);
         };
         join_and_leave(s);
         // A snapshot, two updates, a snapshot, and an update.
         (1..=4).for_each(|start| write_start(s, 1, id, start));
         await_log_start(s, 3);
-        send(s, 5, 5, &DeleteTopicsRequest::default().with_topic_names(vec![name()]).with_timeout_ms(30_000));
+        send(s, 5, &DeleteTopicsRequest::default().with_topic_names(vec![name()]).with_timeout_ms(30_000));
         await_log_start(s, 6);
     })
     .await;

@@ -18,10 +18,10 @@ async fn streams_groups_work_in_every_version() {
         let s = &mut connect(address);
         let topic = create_topics_request::CreatableTopic::default().with_name(name());
         let topic = topic.with_num_partitions(2).with_replication_factor(1);
-        send(s, 7, 7, &CreateTopicsRequest::default().with_topics(vec![topic]));
-        send(s, 0, 0, &FindCoordinatorRequest::default().with_key("s0".into()));
+        send(s, 7, &CreateTopicsRequest::default().with_topics(vec![topic]));
+        send(s, 0, &FindCoordinatorRequest::default().with_key("s0".into()));
         (0..=1).for_each(|version| lifecycle(s, version));
-        let refused = send(s, 0, 0, &StreamsGroupTopologyDescriptionUpdateRequest::default());
+        let refused = send(s, 0, &StreamsGroupTopologyDescriptionUpdateRequest::default());
         assert_eq!(refused.error_code, ErrorCode::UnsupportedVersion.code());
     });
     client.await.unwrap();
@@ -49,7 +49,7 @@ fn lifecycle(s: &mut TestClient, version: i16) {
     };
     // Join until the coordinator is loaded and the changelog exists.
     let joined = loop {
-        let joined = send(s, version, version, &join);
+        let joined = send(s, version, &join);
         assert!([0, ErrorCode::CoordinatorLoadInProgress.code()].contains(&joined.error_code), "{joined:?}");
         if joined.error_code == 0 && joined.status == Some(vec![]) {
             break joined;
@@ -66,7 +66,7 @@ fn lifecycle(s: &mut TestClient, version: i16) {
         unknown_tags: [(history, Default::default())].into(),
         ..Default::default()
     };
-    let [group, missing] = send(s, version, version, &describe).groups.try_into().unwrap();
+    let [group, missing] = send(s, version, &describe).groups.try_into().unwrap();
     assert_eq!((&*group.group_state, group.group_epoch), ("Stable", joined.member_epoch));
     assert_eq!(group.topology.unwrap().subtopologies.unwrap()[0].state_changelog_topics[0].partitions, 2);
     assert_eq!(group.members[0].assignment, group.members[0].target_assignment);
@@ -74,6 +74,6 @@ fn lifecycle(s: &mut TestClient, version: i16) {
     assert!(String::from_utf8_lossy(&group.unknown_tags[&history]).contains("joined"));
     assert_eq!(missing.error_code, ErrorCode::GroupIdNotFound.code());
 
-    let left = send(s, version, version, &StreamsGroupHeartbeatRequest { member_epoch: -1, ..member });
+    let left = send(s, version, &StreamsGroupHeartbeatRequest { member_epoch: -1, ..member });
     assert_eq!((left.error_code, left.member_epoch), (0, -1));
 }

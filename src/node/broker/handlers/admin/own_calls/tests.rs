@@ -80,8 +80,11 @@ impl User {
 
     /// Sends a request in its newest version.
     async fn send<R: Request + Message>(&mut self, request: &R) -> R::Response {
+        self.send_in(R::VERSIONS.max, request).await
+    }
+
+    async fn send_in<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
         assert!(monotonic() < self.deadline, "the test has waited too long");
-        let version = R::VERSIONS.max;
         let frame = wire::client::encode_request(request, version, 0, "test").unwrap();
         self.requests.send(&frame).await.unwrap();
         let mut frame = self.responses.next().await.unwrap();
@@ -111,7 +114,8 @@ impl User {
         let topic = OffsetCommitRequestTopic::default().with_name(TopicName(SECRET.into()));
         let topics = vec![topic.with_partitions(vec![Default::default()])];
         let commit = OffsetCommitRequest::default().with_group_id(GroupId(SECRET.into())).with_topics(topics);
-        assert_eq!(self.send(&commit).await.topics[0].partitions[0].error_code, 0);
+        // Version 9 is the last that identifies topics by name.
+        assert_eq!(self.send_in(9, &commit).await.topics[0].partitions[0].error_code, 0);
     }
 
     /// Leaves the group after a missed poll, which gives the group a warning.
