@@ -86,6 +86,12 @@ impl World {
     /// Runs until `is_done` returns true, but at most for `limit`. Returns false if the limit was reached. `is_done` is
     /// called between any two steps. A step is one poll of one task.
     pub fn run_until(&self, limit: Duration, mut is_done: impl FnMut() -> bool) -> bool {
+        self.run_steps(limit, &mut is_done)
+    }
+
+    /// Runs the loop of [`World::run_until`]. It is not generic, so it is compiled once and in this crate, which is
+    /// optimized even in a test build.
+    fn run_steps(&self, limit: Duration, is_done: &mut dyn FnMut() -> bool) -> bool {
         const YEAR: Duration = Duration::from_secs(365 * 86_400);
         let core = &*self.core;
         let deadline = core.now() + limit.min(YEAR).as_millis() as u64;
