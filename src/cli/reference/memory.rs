@@ -6,8 +6,9 @@ use super::table;
 
 const HEAD: &str = "# Memory
 
-A node sizes its memory pools by the limit of its cgroup, as in a container or with systemd's `MemoryMax`. The limit of
-a parent cgroup counts too. The node logs the limit when it starts, and needs a restart to follow a new one.
+A node sizes its memory pools by the limit of its cgroup, as in a container or with systemd's `MemoryMax` or
+`MemoryHigh`. The lowest limit counts, even if it is that of a parent cgroup. The node logs the limit when it starts,
+and needs a restart to follow a new one.
 [What to set](containers.md#memory) has advice for containers.
 
 ## Pools

@@ -86,7 +86,8 @@ pub struct MemoryUsage {
     /// The limit in bytes. It may have changed since the first call of [`memory`].
     pub limit: u64,
     /// The bytes that the kernel cannot reclaim: heaps, kernel structures, socket buffers and files in tmpfs. The kernel
-    /// kills a process when they reach the limit. The page cache is left out, because it fills any limit without harm.
+    /// kills or stalls a process when they reach the limit. The page cache is left out, because it fills any limit
+    /// without harm.
     pub unreclaimable: u64,
 }
 

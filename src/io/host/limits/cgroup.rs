@@ -40,9 +40,12 @@ fn limiting_group(root: &Path) -> Option<(u64, PathBuf)> {
 }
 
 fn limit_of(group: &Path) -> Option<u64> {
+    // Above `memory.high`, the kernel kills nothing, but slows the group down until it has freed memory. A node that
+    // stalls like that is of no more use than a dead one, so the lower of the two limits of version 2 counts.
+    let of_version_2 = ["memory.max", "memory.high"].into_iter().filter_map(|file| number(group, file)).min();
     // In version 1, a container does not see the directories of its ancestors, but `hierarchical_memory_limit` includes
     // their limits. Amazon ECS limits a task in this way.
-    number(group, "memory.max")
+    of_version_2
         .or_else(|| statistic(group, &["hierarchical_memory_limit"]))
         .or_else(|| number(group, "memory.limit_in_bytes"))
 }
@@ -127,6 +130,19 @@ mod tests {
         let nested = [("a/memory.max", "500\n"), ("a/b/memory.max", "max\n"), ("a/b/c/memory.max", "900\n")];
         assert_eq!(limit("0::/a/b/c\n", &nested), Some(500));
         assert_eq!(limit("0::/other\n", &nested), None);
+    }
+
+    #[test]
+    fn the_threshold_for_throttling_is_a_limit_too() {
+        for (max, high, expected) in
+            [("max", "500", Some(500)), ("900", "500", Some(500)), ("400", "500", Some(400)), ("max", "max", None)]
+        {
+            assert_eq!(limit("0::/\n", &[("memory.max", max), ("memory.high", high)]), expected, "{max} {high}");
+        }
+        let slice = [("a/memory.max", "max\n"), ("a/memory.high", "500\n"), ("a/memory.stat", "anon 100\n")];
+        let unit = [("a/b/memory.max", "900\n"), ("a/b/memory.high", "max\n"), ("a/b/memory.stat", "anon 1\n")];
+        let usage = super::memory_usage(root_with("0::/a/b\n", &[slice, unit].concat()).path());
+        assert_eq!(usage, Some(super::MemoryUsage { limit: 500, unreclaimable: 100 }));
     }
 
     #[test]
