@@ -120,7 +120,11 @@ impl BucketStore {
             }
             StoreService::Gcs => {
                 let options = Options::<GoogleConfigKey>::read(bucket, "GOOGLE_", &mut secrets)?;
-                let builder = options.apply(GoogleCloudStorageBuilder::new(), GoogleCloudStorageBuilder::with_config);
+                // Delete each object through the XML API, which all other calls use too. A bulk deletion goes to the
+                // JSON API, which compatible stores and proxies may lack. It also reports a missing bucket like an
+                // object that is already gone, and its failed parts are not retried.
+                let builder = GoogleCloudStorageBuilder::new().with_disable_bulk_delete(true);
+                let builder = options.apply(builder, GoogleCloudStorageBuilder::with_config);
                 builder
                     .with_retry(retry)
                     .with_bucket_name(&bucket.name)

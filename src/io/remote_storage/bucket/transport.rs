@@ -64,12 +64,9 @@ impl Transport {
                 return Err(HttpError::new_boxed(HttpErrorKind::Decode, why.into()));
             }
         }
-        if may_hold_errors && head.status.is_success() {
-            let document = String::from_utf8_lossy(&bytes);
-            match is_error(&document) {
-                true => head.status = StatusCode::INTERNAL_SERVER_ERROR,
-                false => bytes = escape_error_words(&document).into(),
-            }
+        // `object_store` finds such errors too, but not for Google's store, and it would quote the whole body.
+        if may_hold_errors && head.status.is_success() && is_error(&String::from_utf8_lossy(&bytes)) {
+            head.status = StatusCode::INTERNAL_SERVER_ERROR;
         }
         if !head.status.is_success() {
             bytes = reason(&String::from_utf8_lossy(&bytes)).into();
@@ -88,17 +85,6 @@ fn is_call(request: &HttpRequest, method: &Method, parameter: &str) -> bool {
 fn is_error(xml: &str) -> bool {
     let root = xml.split('<').skip(1).find(|tag| !tag.starts_with('?')).unwrap_or_default();
     root.split(['>', ' ']).next() == Some("Error")
-}
-
-/// Escapes the words `InternalError` and `SlowDown` in a document, except where they are an error code. `object_store`
-/// treats a response as an error if either word appears anywhere, and responses include object keys, which may contain
-/// these words.
-fn escape_error_words(xml: &str) -> String {
-    let mut xml = xml.to_owned();
-    for (word, escaped) in [("InternalError", "&#73;nternalError"), ("SlowDown", "&#83;lowDown")] {
-        xml = xml.replace(word, escaped).replace(&format!("<Code>{escaped}"), &format!("<Code>{word}"));
-    }
-    xml
 }
 
 /// Returns an error with the text of all causes, which hyper's own messages leave out.

@@ -13,7 +13,7 @@ use crate::{ErrorKind, keys};
 
 const TOKEN: &str = "the-session-token";
 
-/// As much of S3 as these tests need. It has one upload in parts at a time.
+/// As much of S3 as these tests need. Google's XML API is the same that far. It has one upload in parts at a time.
 #[derive(Default)]
 struct S3 {
     objects: BTreeMap<String, Vec<u8>>,
@@ -55,6 +55,11 @@ impl S3 {
                     if first > last { (416, Vec::new()) } else { (206, object[first..=last].to_vec()) }
                 }
             },
+            (_, "DELETE") if query.is_empty() => match self.objects.remove(&key) {
+                Some(_) => (204, Vec::new()),
+                None => (404, error("NoSuchKey").into()),
+            },
+            (_, "POST") if query.is_empty() => (501, error("NotImplemented").into()),
             (_, "POST") if query.starts_with("uploads") => {
                 self.upload = Some((key, Vec::new()));
                 (200, "<R><UploadId>1</UploadId></R>".into())
@@ -83,6 +88,14 @@ impl S3 {
 
 /// Starts a stand-in, and returns it with the settings for it.
 fn start() -> (Arc<Mutex<S3>>, String) {
+    let (s3, url) = listen();
+    let options = [&format!("endpoint={url}"), "access.key.id=i", "secret.access.key=s", &format!("token={TOKEN}")];
+    let options = options.map(|option| format!("ottla.remote.storage.options.{option}")).join(" ");
+    (s3, format!("ottla.remote.storage.url=s3://b/pre {options}"))
+}
+
+/// Starts a stand-in, and returns it with its URL.
+fn listen() -> (Arc<Mutex<S3>>, String) {
     let listener = Listener::bind(([127, 0, 0, 1], 0).into(), SocketOptions::default()).unwrap();
     let (s3, address) = (Arc::new(Mutex::new(S3::default())), listener.local_addr().unwrap());
     let shared = s3.clone();
@@ -111,10 +124,7 @@ fn start() -> (Arc<Mutex<S3>>, String) {
             host::task::spawn(hyper::server::conn::http1::Builder::new().serve_connection(io, service.clone()));
         }
     });
-    let options =
-        [&format!("endpoint=http://{address}"), "access.key.id=i", "secret.access.key=s", &format!("token={TOKEN}")];
-    let options = options.map(|option| format!("ottla.remote.storage.options.{option}")).join(" ");
-    (s3, format!("ottla.remote.storage.url=s3://b/pre {options}"))
+    (s3, format!("http://{address}"))
 }
 
 #[tokio::test]
@@ -135,6 +145,24 @@ async fn a_segment_is_uploaded_in_parts_read_in_ranges_and_deleted() {
     store.delete(&segment).await.unwrap();
     let s3 = s3.lock();
     assert!(s3.objects.is_empty() && s3.upload.is_none());
+}
+
+#[tokio::test]
+async fn googles_store_needs_only_the_xml_api_to_delete() {
+    let dir = tempfile::tempdir().unwrap();
+    let (gcs, url) = listen();
+    let options = [format!("base.url={url}"), format!("bearer.token={TOKEN}")];
+    let options = options.map(|option| format!("ottla.remote.storage.options.{option}")).join(" ");
+    let store = open(&format!("ottla.remote.storage.url=gs://b/pre {options}"));
+    store.copy(&segment(1), data(dir.path(), 9).0).await.unwrap();
+    assert!(!gcs.lock().objects.is_empty());
+    store.delete(&segment(1)).await.unwrap();
+    assert!(gcs.lock().objects.is_empty());
+
+    // Missing objects count as deleted, but a missing bucket does not.
+    store.delete(&segment(1)).await.unwrap();
+    gcs.lock().failure = Some((404, "NoSuchBucket"));
+    assert_eq!(store.delete(&segment(1)).await.unwrap_err().kind, ErrorKind::Unavailable);
 }
 
 #[tokio::test]
