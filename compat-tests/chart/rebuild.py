@@ -24,7 +24,9 @@ def rebuild(kubelet: Kubelet) -> None:
     traffic = Traffic(release, {"security.protocol": "SSL", "ssl.ca.location": str(authority.certificate)})
     traffic.expect_progress()
 
-    command = release.command(0, "metadata", "backup", "--config=/etc/ottla/node-0.properties", "--output=-")
+    # Scripts from the manual of 0.7.0 use another name for the node's file.
+    pipe(release.command(0, "metadata", "backup", "--config=/etc/ottla/node-0.properties", "--output=-"))
+    command = metadata(release, 0, "backup", "--output=-")
     backup = pipe(command)
     verify = release.command(0, "metadata", "verify", "-")
     pipe(verify, backup)

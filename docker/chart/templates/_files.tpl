@@ -75,7 +75,7 @@ ottla/zone.properties: |
 {{- define "ottla.fileItems" -}}
 {{- $annotations := dict "admin.properties" "admin.properties" "server.properties" "server.properties" }}
 {{- if .pool.isBroker }}
-{{- /* The scheduled backup of docs/kubernetes.md uses this name, which the charts of all releases have. */}}
+{{- /* The backup script in the manual of 0.7.0 uses this name. Without it, scheduled backups would stop unnoticed. */}}
 {{- $_ := set $annotations "node-0.properties" "server.properties" }}
 {{- end }}
 {{- if and .root.Values.racks.enabled .pool.isBroker }}
