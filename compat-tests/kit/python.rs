@@ -8,7 +8,7 @@ use anyhow::Result;
 use super::cache::run;
 
 /// The version of Python, as a file for [`cached`](super::cache::cached): a wheel fits only one version. It is the
-/// newest for which all the packages have wheels. `lz4` has none for 3.15.
+/// newest for which all the packages have wheels. `lz4` and `orjson` have none for 3.15.
 pub const VERSION: (&str, &str) = (".python-version", include_str!("../../.python-version"));
 
 /// Returns the command of that version, such as `python3.14`. With pyenv, `python3` depends on the working directory.

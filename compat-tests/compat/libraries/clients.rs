@@ -36,7 +36,7 @@ use table::{CLIENTS, Client, NOT_YET, SCENARIOS, unsupported_reason};
 const PARTITIONS: i32 = 4;
 
 /// The clients that `cargo x ci` runs in all scenarios, and the scenarios in which it runs all clients.
-const IN_FULL: [&str; 3] = ["java-4.3", "confluent-kafka", "kgo"];
+const IN_FULL: [&str; 3] = ["java-4.4", "confluent-kafka", "kgo"];
 const BRIEFLY: [&str; 2] = ["none", "group"];
 
 static OUTCOMES: Mutex<Outcomes> = Mutex::new(Outcomes::new());

@@ -44,13 +44,15 @@ const fn client(name: &'static str, version: &'static str, program: Program, par
     Client { name, version, program, partitioner }
 }
 
+/// The latest release of each library. A second entry for a library is old on purpose: applications keep their clients
+/// for years, and those send older versions of the requests.
 pub const CLIENTS: &[Client] = &[
-    client("java-4.3", "kafka-clients 4.3.1", Java("4.3.1"), Murmur2),
+    client("java-4.4", "kafka-clients 4.4.0", Java("4.4.0"), Murmur2),
     client("java-3.9", "kafka-clients 3.9.2", Java("3.9.2"), Murmur2),
     client("java-2.8", "kafka-clients 2.8.2", Java("2.8.2"), Murmur2),
     client("kcat", "kcat 1.7.1", Rust("kcat"), Crc32),
-    client("confluent-kafka", "confluent-kafka 2.16.2 (PyPI)", Python("confluent_kafka_client"), Crc32),
-    client("rust-rdkafka", "rdkafka 0.39.0 (crates.io)", Rust("rust-rdkafka"), Crc32),
+    client("confluent-kafka", "confluent-kafka 2.17.0 (PyPI)", Python("confluent_kafka_client"), Crc32),
+    client("rust-rdkafka", "rdkafka 0.40.0 (crates.io)", Rust("rust-rdkafka"), Crc32),
     client("kafka-python", "kafka-python 3.0.13", Python("kafka_python_client"), Murmur2),
     client("kafka-python-2.0", "kafka-python 2.0.2", Python("old_kafka_python_client"), Murmur2),
     client("aiokafka", "aiokafka 0.15.0", Python("aiokafka_client"), Murmur2),
