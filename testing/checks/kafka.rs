@@ -13,7 +13,7 @@ use crate::cache::{cached, run};
 /// The version that Ottla is compared with. Must match the version in `kafka/pom.xml`.
 pub const VERSION: &str = "4.4.0";
 
-/// The newest version whose Trogdor, MirrorMaker and file connectors were published.
+/// The newest version whose Trogdor is in Maven Central. MirrorMaker and the file connectors are taken from it too.
 pub const ALL_TOOLS_VERSION: &str = "4.3.1";
 
 const POM: &str = include_str!("kafka/pom.xml");
@@ -33,7 +33,7 @@ pub fn libs(version: &str) -> Result<PathBuf> {
     Ok(dir.join("libs"))
 }
 
-/// Returns a release's `pom.xml`. Only [`ALL_TOOLS_VERSION`] gets the tools that [`VERSION`] lacks.
+/// Returns a release's `pom.xml`. Only [`ALL_TOOLS_VERSION`] gets Trogdor, MirrorMaker and the file connectors.
 fn pom(version: &str) -> String {
     let mut absent = vec!["connect-file", "connect-mirror", "trogdor"];
     if version.starts_with("2.") {
