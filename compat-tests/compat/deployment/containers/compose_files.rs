@@ -13,6 +13,7 @@ use crate::kit::cache::run;
 use crate::kit::paths;
 use crate::kit::process::Process;
 
+/// The images that the Compose files name. None is downloaded, so their tags need not be the latest.
 const REPLACED: [&str; 3] = ["apache/kafka:4.3.1", "confluentinc/cp-kafka:8.0.0", "bitnami/kafka:4.0"];
 /// The tag of the archives, which the project's own files must use.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
