@@ -14,7 +14,7 @@ jobs:
     outputs:
       parts: ${{ steps.list.outputs.parts }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: rustup toolchain install
@@ -37,23 +37,23 @@ jobs:
       OTTLA_SEED: ${{ github.run_id }}
       PART: ${{ matrix.part }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The rolling upgrades build earlier releases.
           fetch-depth: 0
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
-      - uses: actions/setup-java@v5
+      - uses: mamba-org/setup-micromamba@v3
+      - uses: actions/setup-java@v6
         with: { distribution: temurin, java-version: 25 }
-      - uses: actions/setup-node@v6
+      - uses: actions/setup-node@v7
         with: { node-version: 26 }
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with: { python-version-file: .python-version }
       - run: rustup toolchain install
       # Power cuts, containers and installations need root.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" cargo x test --all --part "$PART"
       - if: failure() && matrix.part == 'fuzz'
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: fuzz-artifacts
           path: fuzz/artifacts

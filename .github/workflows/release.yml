@@ -14,13 +14,14 @@ jobs:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: rustup toolchain install
       - name: The tag names the version
         run: cargo pkgid --package ottla | grep --extended-regexp "[#@]${GITHUB_REF_NAME#v}$"
       - run: cargo x dist
+      # The image is old on purpose: the program needs the glibc that it was built with, or a newer one.
       - name: The package with Kerberos, for Debian 12 and newer
         run: |
           docker run --rm --volume "$PWD:/build" --workdir /build --env CARGO_TARGET_DIR=/out rust:1.100.1-bookworm sh -ec '
@@ -30,18 +31,18 @@ jobs:
             cp -r /out/packages/* target/packages/'
       - name: The program serves
         run: target/"$(uname -m)"-unknown-linux-musl/dist/ottla run --nodes 3 --topic greetings -- true
-      - uses: actions/setup-java@v5
+      - uses: actions/setup-java@v6
         with: { distribution: temurin, java-version: 25 }
-      - uses: actions/setup-node@v6
+      - uses: actions/setup-node@v7
         with: { node-version: 26 }
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with: { python-version-file: .python-version }
       - name: The static program passes the compat suite
         if: runner.arch == 'X64'
         run: |
           export OTTLA=$PWD/target/x86_64-unknown-linux-musl/dist/ottla
           sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" cargo x compat
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.runner }}
           path: target/packages/*/*
@@ -51,7 +52,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           merge-multiple: true
       - run: cat -- */SHA256SUMS > SHA256SUMS && rm -- */SHA256SUMS
