@@ -7,18 +7,18 @@ use std::sync::Arc;
 use bytes::Bytes;
 use model::batch::Batches;
 use model::{LeaderEpoch, Offset};
-use openraft::entry::{FromAppData, RaftEntry, RaftPayload};
-use openraft::{EntryPayload, RaftLogId, StoredMembership};
+use openraft::entry::{RaftEntry, RaftPayload};
+use openraft::vote::leader_id_std::CommittedLeaderId;
+use openraft::{EntryPayload, StoredMembership};
 use sorting::Collect as _;
 
 use super::batches::{self, Damaged};
 use super::codec::{Malformed, Reader, Writer};
 use super::control::Control;
-use super::voter_set::{self, Membership, Node};
-use crate::voter::raft::Types;
+use super::voter_set::{self, Membership};
 
-pub(crate) type LogId = openraft::LogId<u64>;
-pub(crate) type Members = StoredMembership<u64, Node>;
+pub(crate) type LogId = openraft::LogId<CommittedLeaderId<u64>>;
+pub(crate) type Members = StoredMembership<CommittedLeaderId<u64>, Membership>;
 
 /// A Raft entry. Unlike openraft's own entry type, it can hold records and a membership at once. The entry that holds a
 /// VotersRecord is thus also the entry that changes the voters, so no crash or truncation can separate the record from
@@ -26,46 +26,27 @@ pub(crate) type Members = StoredMembership<u64, Node>;
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Entry {
     pub(crate) log_id: LogId,
-    pub(crate) payload: EntryPayload<Types>,
+    pub(crate) payload: EntryPayload<Proposal, Membership>,
 }
 
-impl RaftPayload<u64, Node> for Entry {
-    fn is_blank(&self) -> bool {
-        self.payload.is_blank()
+impl RaftEntry for Entry {
+    type CommittedLeaderId = CommittedLeaderId<u64>;
+    type Payload = EntryPayload<Proposal, Membership>;
+
+    fn new(log_id: LogId, payload: Self::Payload) -> Self {
+        Self { log_id, payload }
     }
 
-    fn get_membership(&self) -> Option<&Membership> {
+    fn log_id_parts(&self) -> (&Self::CommittedLeaderId, u64) {
+        (&self.log_id.leader_id, self.log_id.index)
+    }
+
+    fn get_membership(&self) -> Option<Membership> {
         match &self.payload {
             // The metadata log skips records that were proposed in another term, so their voters do not count either.
-            EntryPayload::Normal(proposal) => proposal.voters.as_deref().filter(|_| proposal.is_of(&self.log_id)),
+            EntryPayload::Normal(proposal) if proposal.is_of(&self.log_id) => proposal.voters.as_deref().cloned(),
             other => other.get_membership(),
         }
-    }
-}
-
-impl RaftLogId<u64> for Entry {
-    fn get_log_id(&self) -> &LogId {
-        &self.log_id
-    }
-
-    fn set_log_id(&mut self, log_id: &LogId) {
-        self.log_id = *log_id;
-    }
-}
-
-impl RaftEntry<u64, Node> for Entry {
-    fn new_blank(log_id: LogId) -> Self {
-        Self { log_id, payload: EntryPayload::Blank }
-    }
-
-    fn new_membership(log_id: LogId, membership: Membership) -> Self {
-        Self { log_id, payload: EntryPayload::Membership(membership) }
-    }
-}
-
-impl FromAppData<Proposal> for Entry {
-    fn from_app_data(proposal: Proposal) -> Self {
-        Self { log_id: LogId::default(), payload: EntryPayload::Normal(proposal) }
     }
 }
 
@@ -95,7 +76,7 @@ pub(crate) fn records(entry: &Entry) -> Option<&Proposal> {
 }
 
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {
-    LogId::new(openraft::CommittedLeaderId::new(term, 0), index)
+    LogId::new(CommittedLeaderId::new(term), index)
 }
 
 /// The records of an entry, as complete batches. Their offsets, epoch and timestamps are already assigned, so every
@@ -153,9 +134,15 @@ impl Proposal {
     }
 }
 
-impl fmt::Debug for Proposal {
+impl fmt::Display for Proposal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "records {}..{} of epoch {}", self.base, self.end, self.epoch)
+    }
+}
+
+impl fmt::Debug for Proposal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
     }
 }
 
@@ -238,17 +225,15 @@ fn encode_membership(members: &Membership, out: &mut Writer) {
         out.length(config.len());
         config.iter().for_each(|id| out.u64(*id));
     }
-    let learners: Vec<u64> = members.learner_ids().collect();
+    let learners: Vec<u64> = members.non_write_voter_ids().collect();
     out.length(learners.len());
     learners.iter().for_each(|id| out.u64(*id));
 }
 
 fn decode_membership(from: &mut Reader<'_>) -> Result<Membership, Malformed> {
     let configs: Vec<BTreeSet<u64>> = from.array(|from| Ok(from.array(Reader::u64)?.collect_set()))?;
-    let learners: BTreeSet<u64> = from.array(Reader::u64)?.collect_set();
-    // Combine voters and learners, because openraft expects the set of all nodes.
-    let nodes: BTreeSet<u64> = configs.iter().flatten().copied().chain(learners).collect_set();
-    Ok(Membership::new(configs, nodes))
+    let learners = from.array(Reader::u64)?;
+    Ok(Membership::new_with_defaults(configs, learners))
 }
 
 #[cfg(test)]
@@ -280,7 +265,7 @@ mod tests {
     fn entries_are_decoded_and_truncated_ones_rejected() {
         let proposal = proposal();
         assert_eq!((proposal.base, proposal.end, proposal.epoch), (Offset(10), Offset(12), LeaderEpoch(3)));
-        let members = Membership::new(vec![BTreeSet::from([1, 2, 3])], BTreeSet::from([1, 2, 3, 9]));
+        let members = Membership::new_with_defaults(vec![BTreeSet::from([1, 2, 3])], [9]);
         for payload in [EntryPayload::Blank, EntryPayload::Normal(proposal), EntryPayload::Membership(members)] {
             assert_round_trip(&Entry { log_id: log_id(3, 77), payload });
         }
@@ -295,7 +280,7 @@ mod tests {
         let membership_in = |term, proposal: &Proposal| {
             let mut out = Writer::default();
             encode(&Entry { log_id: log_id(term, 77), payload: EntryPayload::Normal(proposal.clone()) }, &mut out);
-            decode(&mut Reader(&out.0)).unwrap().get_membership().cloned()
+            decode(&mut Reader(&out.0)).unwrap().get_membership()
         };
         assert_eq!(membership_in(3, &change), Some(voter_set::membership(&voters)));
         assert_eq!((membership_in(4, &change), membership_in(3, &proposal())), (None, None));

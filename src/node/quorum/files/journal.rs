@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use host::sync::{Mutex, RwLock};
 use model::Timestamp;
 use model::batch::Batches;
-use openraft::entry::RaftPayload;
+use openraft::entry::RaftEntry;
 
 use super::entry::{self, Entry, LogId};
 use super::position::{ApplyResult, OffsetAndEpoch, synthetic_position};

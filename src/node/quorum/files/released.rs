@@ -35,7 +35,7 @@ const MARKS: &str = "01 05 01 0000000000000002 0000000000000005 0000000000000009
 fn a_journal_has_the_bytes_of_released_versions() {
     let entry = |term, index, payload| Entry { log_id: log_id(term, index), payload };
     let records = EntryPayload::Normal(Proposal::new(hex(BATCH).into()).unwrap());
-    let membership = EntryPayload::Membership(Membership::new(vec![BTreeSet::from([1, 2])], BTreeSet::from([1, 2, 9])));
+    let membership = EntryPayload::Membership(Membership::new_with_defaults(vec![BTreeSet::from([1, 2])], [9]));
     let kept = [entry(1, 0, EntryPayload::Blank), entry(1, 1, records), entry(2, 2, membership)];
     let dir = tempfile::tempdir().unwrap();
     let open = || Journal::open(dir.path(), (None, OffsetAndEpoch::default())).unwrap();

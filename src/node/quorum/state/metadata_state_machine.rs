@@ -21,7 +21,7 @@ use metadata::history::History;
 use metadata::{Image, MetadataVersion, Record};
 use model::batch::{Batch, Batches};
 use model::{LeaderEpoch, Offset, Timestamp};
-use openraft::entry::RaftPayload;
+use openraft::entry::RaftEntry;
 
 use super::change_history::ChangeHistory;
 use super::cleaner::Snapshots;

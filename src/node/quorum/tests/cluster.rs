@@ -440,7 +440,7 @@ async fn invalid_messages_are_rejected() {
     // A forged vote request with a term near the maximum must be rejected and leave the epoch unchanged.
     let term = (1 << 31) - 2;
     let vote = openraft::Vote::new(term, raft_id(TWO));
-    let forged = Message::Vote(openraft::raft::VoteRequest { vote, last_log_id: None });
+    let forged = Message::Vote(openraft::raft::VoteRequest::new(vote, None));
     let before = leader.status().epoch;
     let rejected = leader.serve(&forged.encode(&envelope)).await.unwrap_err();
     assert!(matches!(rejected, MessageError::TermTooHigh { term: sent, .. } if sent == term), "{rejected:?}");

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use host::task;
 
+use openraft::async_runtime::WatchReceiver as _;
+
 use super::kit::*;
 use super::*;
 
@@ -68,7 +70,7 @@ async fn assert_works(cluster: &Cluster, topic: &str, voters: &[NodeId]) {
 pub(super) async fn purge_journals(cluster: &Cluster) {
     for quorum in cluster.running() {
         let raft = quorum.parts.running().raft.clone();
-        let applied = raft.metrics().borrow().last_applied.map_or(0, |id| id.index);
+        let applied = raft.metrics().borrow_watched().last_applied.map_or(0, |id| id.index);
         raft.trigger().snapshot().await.unwrap();
         task::sleep(Duration::from_millis(1)).await;
         raft.trigger().purge_log(applied).await.unwrap();

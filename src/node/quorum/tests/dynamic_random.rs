@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use host::task::{self, JoinSet};
-use openraft::entry::RaftPayload;
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::entry::RaftEntry;
 use seed::Dice;
 
 use super::dynamic::{purge_journals, until};
@@ -82,7 +83,7 @@ impl History {
         for quorum in running {
             let entries = quorum.parts.running().store.journal().read(.., usize::MAX);
             let later = entries.iter().filter(|entry| Some(entry.log_id) > latest.id);
-            sets.extend(later.filter_map(|entry| entry.get_membership().map(VoterSet::of)));
+            sets.extend(later.filter_map(|entry| entry.get_membership().map(|voters| VoterSet::of(&voters))));
         }
         let survives = |key: &&ReplicaKey| key.id != node && self.cluster.key(key.id) == **key;
         if sets.iter().all(|voters| voters.keys.iter().filter(survives).count() > voters.keys.len() / 2) {
@@ -124,7 +125,8 @@ impl History {
         task::sleep(Duration::from_secs(10)).await;
         // The output is shown only if the test fails.
         for quorum in cluster.running() {
-            let (key, raft) = (cluster.key(quorum.node()), quorum.parts.running().raft.metrics().borrow().to_string());
+            let (key, raft) =
+                (cluster.key(quorum.node()), quorum.parts.running().raft.metrics().borrow_watched().to_string());
             eprintln!("{key}: {:?} {:?} {raft}", quorum.status(), quorum.obstacles());
         }
         // Commit twice: the first topic may reach a controller in a snapshot, which leaves no log to compare.

@@ -166,7 +166,9 @@ async fn a_voter_whose_log_has_outlived_the_tail_of_its_journal_catches_up_in_an
         cluster.kill(voter).await;
         let journal = metadata_dir(&cluster, voter).join("raft-entries-00000000000000000000");
         let without_tail = host::fs::read(&journal).unwrap();
-        cluster.members.get_mut(&voter).unwrap().config.log.snapshot_bytes = snapshot_bytes;
+        // The voters' clocks are weeks apart, so retention could delete the log that is compared at the end.
+        let log = MetadataLogConfig { snapshot_bytes, retention_ms: -1, ..MetadataLogConfig::default() };
+        cluster.members.get_mut(&voter).unwrap().config.log = log;
         cluster.start(voter).await;
         change_partition_leader(&cluster).await;
         task::sleep(Duration::from_secs(2)).await;

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use config::NodeConfig;
 use host::sync::Mutex;
 use host::task::{self, JoinSet};
+use openraft::async_runtime::WatchReceiver as _;
 use seed::Dice;
 
 use super::*;
@@ -435,7 +436,8 @@ impl Cluster {
 
     /// Describes each running voter in one line.
     fn states(&self) -> String {
-        let line = |it: Arc<Quorum>| format!("{:?} {}", it.status(), *it.parts.running().raft.metrics().borrow());
+        let line =
+            |it: Arc<Quorum>| format!("{:?} {}", it.status(), *it.parts.running().raft.metrics().borrow_watched());
         self.running().map(line).collect::<Vec<_>>().join("\n")
     }
 

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use host::{clock, task};
+use openraft::async_runtime::WatchReceiver as _;
 use seed::Dice;
 
 use super::kit::*;
@@ -56,7 +57,7 @@ impl History {
             8 => {
                 for quorum in cluster.running() {
                     let raft = quorum.parts.running().raft.clone();
-                    let applied = raft.metrics().borrow().last_applied.map_or(0, |id| id.index);
+                    let applied = raft.metrics().borrow_watched().last_applied.map_or(0, |id| id.index);
                     // A voter that has stopped rejects both.
                     let _ = (raft.trigger().snapshot().await, raft.trigger().purge_log(applied).await);
                 }
@@ -116,7 +117,7 @@ impl History {
         let withholds_vote = |voter: NodeId, candidate: NodeId| {
             let reaches_all =
                 other_than(voter).into_iter().all(|it| self.is_up(it) && self.cluster.net.connects(voter, it));
-            let leads = self.cluster.at(candidate).parts.running().raft.metrics().borrow().state.is_leader();
+            let leads = self.cluster.at(candidate).parts.running().raft.metrics().borrow_watched().state.is_leader();
             is_empty(voter) && !is_empty(candidate) && !leads && !reaches_all
         };
         let waits = waits || withholds_vote(one, other) || withholds_vote(other, one);
@@ -143,7 +144,7 @@ impl History {
 
     fn describe(&self) -> String {
         let describe = |quorum: Arc<Quorum>| {
-            let raft = quorum.parts.running().raft.metrics().borrow().to_string();
+            let raft = quorum.parts.running().raft.metrics().borrow_watched().to_string();
             format!("\n{}: {:?} {:?} {raft}", quorum.node(), quorum.status(), quorum.obstacles())
         };
         self.cluster.running().map(describe).collect()

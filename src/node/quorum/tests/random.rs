@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use host::task;
+use openraft::async_runtime::WatchReceiver as _;
 use seed::Dice;
 
 use super::kit::*;
@@ -42,7 +43,7 @@ async fn history(seed: u64) {
             7 => {
                 for quorum in cluster.running() {
                     let raft = quorum.parts.running().raft.clone();
-                    let applied = raft.metrics().borrow().last_applied.map_or(0, |id| id.index);
+                    let applied = raft.metrics().borrow_watched().last_applied.map_or(0, |id| id.index);
                     raft.trigger().snapshot().await.unwrap();
                     raft.trigger().purge_log(applied).await.unwrap();
                 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use host::task;
 
-use super::dynamic::{purge_journals, try_add};
+use super::dynamic::{purge_journals, try_add, until};
 use super::kit::*;
 use super::*;
 
@@ -132,7 +132,9 @@ async fn a_shrunk_quorum_does_not_yield_to_former_voters_on_old_disks() {
         let mut old_disks = Vec::new();
         for node in [TWO, THREE] {
             old_disks.push((node, cluster.back_up(node).await));
-            cluster.start(node).await;
+            // Two voters that have not heard from the leader yet could elect one of themselves.
+            let voter = cluster.start(node).await;
+            until("the voter follows the leader", || voter.status().leader == Some(ONE)).await;
         }
         for node in [TWO, THREE] {
             cluster.at(ONE).reconfiguration().remove(cluster.key(node)).await.unwrap();

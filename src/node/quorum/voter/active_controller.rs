@@ -22,7 +22,7 @@ use tokio::sync::oneshot;
 
 use super::change::ChangeReply;
 use super::handle::SubmitError;
-use super::raft::Types;
+use super::raft::{PendingWrite, Types};
 use crate::files::batches::{self, MAX_BATCH};
 use crate::files::entry::Proposal;
 use crate::files::position::ApplyResult;
@@ -32,10 +32,6 @@ pub(crate) struct Submission {
     pub(crate) event: Event,
     pub(crate) reply: oneshot::Sender<Result<Reply, SubmitError>>,
 }
-
-/// The future result of a proposal that was given to openraft.
-pub(crate) type PendingWrite =
-    <openraft::impls::OneshotResponder<Types> as openraft::raft::responder::Responder<Types>>::Receiver;
 
 /// Once a proposal has reached this many bytes, the next event starts a new proposal. Several small proposals reach the
 /// other voters sooner than one large proposal.

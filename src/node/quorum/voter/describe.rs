@@ -2,6 +2,7 @@
 
 use host::task::compiled_once;
 use model::{DirectoryId, LeaderEpoch, NodeId, Offset, Timestamp};
+use openraft::async_runtime::WatchReceiver as _;
 
 use super::handle::Quorum;
 use super::raft::{node_id, unelectable};
@@ -91,7 +92,7 @@ impl Quorum {
 
     /// Returns the candidate that this node voted for in the current epoch, or the leader that it follows.
     pub fn vote(&self) -> Option<NodeId> {
-        let vote = self.parts.running().raft.server_metrics().borrow().vote;
+        let vote = self.parts.running().raft.server_metrics().borrow_watched().vote;
         vote.leader_id.voted_for.map(node_id)
     }
 

@@ -18,20 +18,21 @@ use host::sync::Mutex;
 use host::task;
 use model::NodeId;
 use openraft::ServerState;
+use openraft::async_runtime::WatchReceiver as _;
 use sorting::Order as _;
 use telemetry::Histogram;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::activation;
-use super::active_controller::{ActiveController, PendingWrite, Submission};
+use super::active_controller::{ActiveController, Submission};
 use super::change::ChangeRequest;
 use super::failure::VoterFailure;
 use super::handle::SubmitError;
-use super::raft::{self, Heartbeats, Peers, Raft, RestartRequest, Store};
+use super::raft::{self, Heartbeats, Peers, PendingWrite, Raft, RestartRequest, Store};
 use crate::files::disk;
 use crate::files::entry;
 use crate::files::position::synthetic_position;
-use crate::files::voter_set::{Node, ReplicaKey};
+use crate::files::voter_set::ReplicaKey;
 use crate::lasting_wait::LastingWait;
 use crate::settings::QuorumConfig;
 use crate::state::cleaner::{self, HOUSEKEEPING_MS};
@@ -82,7 +83,7 @@ pub(crate) enum DriverExit {
 /// The tick interval of a node that is the only voter. A snapshot or a cleanup that is due waits at most this long.
 const ALONE_TICK_MS: u64 = 500;
 
-type Metrics = openraft::RaftMetrics<u64, Node>;
+type Metrics = openraft::RaftMetrics<raft::Types>;
 
 impl Driver {
     /// Runs until the voter is stopped or has to restart. An error is fatal: the voter cannot continue.
@@ -224,7 +225,7 @@ impl Driver {
                 let own = &self.peers.roster.own;
                 activation::first_batches(&self.config, &state_machine, own, voted_for_us, epoch, clock::now())
             };
-            self.activation = Some((term, self.raft.client_write_ff(activation?).await?));
+            self.activation = Some((term, raft::propose(&self.raft, activation?).await?));
             return Ok(());
         }
         self.activation = None;
@@ -277,7 +278,7 @@ impl Driver {
         for proposal in proposals {
             let (base, end) = (proposal.base, proposal.end);
             debug_assert_eq!(proposal.epoch, active_controller.epoch(), "a leader should write in its own epoch");
-            let write = self.raft.client_write_ff(proposal).await?;
+            let write = raft::propose(&self.raft, proposal).await?;
             active_controller.proposed(base..end, write);
         }
         self.active_controller = Some(active_controller);
@@ -396,7 +397,7 @@ impl Driver {
         let mut candidates: Vec<ReplicaKey> = self.peers.others().collect();
         candidates.order_by_cached_key(|node| self.peers.follower(*node).map(|state| (state.matched, state.at)));
         let Some(mut successor) = candidates.pop() else { return };
-        let term = self.raft.server_metrics().borrow().vote.leader_id.term;
+        let term = self.raft.server_metrics().borrow_watched().vote.leader_id.term;
         let caught_up = async {
             while last_replicated(successor) < self.store.journal().last() {
                 task::sleep(Duration::from_millis(5)).await;
@@ -418,7 +419,7 @@ impl Driver {
         }
         let mut metrics = self.raft.server_metrics();
         let me = raft::raft_id(self.config.node_id);
-        let new_leader = metrics.wait_for(|raft_state| raft_state.current_leader.is_some_and(|leader| leader != me));
+        let new_leader = metrics.wait_until(|raft_state| raft_state.current_leader.is_some_and(|leader| leader != me));
         let timeout_ms = self.peers.election.lease_ms() + self.peers.votes_ms() * 2;
         let _ = task::timeout(Duration::from_millis(timeout_ms), new_leader).await;
     }
@@ -429,7 +430,7 @@ impl Driver {
         let last = self.store.journal().last();
         let mut metrics = self.raft.metrics();
         let applied =
-            metrics.wait_for(|raft_state| raft_state.last_applied >= last || raft_state.running_state.is_err());
+            metrics.wait_until(|raft_state| raft_state.last_applied >= last || raft_state.running_state.is_err());
         let _ = task::timeout(Duration::from_millis(self.peers.leader_timeout_ms()), applied).await;
     }
 

@@ -8,6 +8,7 @@ use host::sync::{Mutex, RwLock};
 use host::task::{self, BoxFuture, compiled_once};
 use metadata::Image;
 use model::{NodeId, Offset};
+use openraft::async_runtime::WatchReceiver as _;
 use storage::dirs::DirLock;
 use telemetry::Histogram;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -235,7 +236,7 @@ impl Quorum {
     /// Elects this node, the only voter.
     async fn elect_self(&self) -> Result<(), StartError> {
         let failed = |reason: &str| StartError::Raft(reason.to_owned());
-        self.parts.running().raft.trigger().elect().await.map_err(|e| failed(&e.to_string()))?;
+        self.parts.running().raft.trigger().elect(false).await.map_err(|e| failed(&e.to_string()))?;
         let mut status = self.status.clone();
         let elected = status.wait_for(|status| status.active || status.failure.is_some()).await;
         match elected.map(|status| status.failure.clone()) {
@@ -370,7 +371,7 @@ async fn run_voter(
         let (this, waits) = (running.clone(), std::mem::take(&mut is_elected_by_caller));
         timers.spawn(async move {
             if waits {
-                let _ = this.raft.server_metrics().wait_for(|seen| seen.current_leader.is_some()).await;
+                let _ = this.raft.server_metrics().wait_until(|seen| seen.current_leader.is_some()).await;
             }
             this.election_timer.run(&this.raft).await;
         });

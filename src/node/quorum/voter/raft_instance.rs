@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use host::sync::Mutex;
 use host::{clock, task};
+use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::mpsc;
 
 use super::raft::{
@@ -58,7 +59,7 @@ impl RaftInstance {
         let network = Network::new(peers.clone(), store.journal().clone(), state_machine.clone());
         let retired: Arc<AtomicBool> = Arc::default();
         let state_machine_adapter = StateMachineAdapter::new(state_machine.clone(), publisher.clone(), retired.clone());
-        let settings = Arc::new(raft::settings(&config.election).map_err(|e| StartError::Raft(e.to_string()))?);
+        let settings = Arc::new(raft::settings());
         let raft =
             Raft::new(raft::raft_id(config.node_id), settings, network.clone(), store.clone(), state_machine_adapter)
                 .await;

@@ -16,6 +16,7 @@ use crate::voter::active_controller::ActiveController;
 use crate::voter::change::{ChangeRequest, VoterChange, VoterChangeError};
 use crate::voter::failure::VoterFailure;
 use crate::voter::handle::SubmitError;
+use crate::voter::raft;
 
 impl Driver {
     /// Proposes or rejects the pending change. Does nothing yet if earlier proposals have to be committed first.
@@ -49,7 +50,7 @@ impl Driver {
         let proposal = Proposal::new(batch).map_err(|error| StartError::Encode(error.to_string()))?;
         tracing::info!(?change, "changing the voters");
         let offsets = base..proposal.end;
-        active_controller.proposed_change(offsets, self.raft.client_write_ff(proposal).await?, reply);
+        active_controller.proposed_change(offsets, raft::propose(&self.raft, proposal).await?, reply);
         Ok(())
     }
 

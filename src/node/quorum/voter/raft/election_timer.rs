@@ -20,6 +20,7 @@ use host::clock::{self, Instant};
 use host::sync::Mutex;
 use host::task::{self, JoinSet};
 use model::NodeId;
+use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::Notify;
 
 use super::{Fatal, Message, Peers, Raft, node_id, raft_id, ranking, serve};
@@ -74,7 +75,7 @@ impl ElectionTimer {
                 next = at;
                 continue;
             }
-            let leader = raft.server_metrics().borrow().current_leader.map(node_id);
+            let leader = raft.server_metrics().borrow_watched().current_leader.map(node_id);
             let timeout_ms = self.leader_timeout_ms(leader);
             let yields_until = self.yields_to.lock().map(|(until, _)| until).filter(|until| *until > now);
             let leader_deadline =
@@ -109,12 +110,11 @@ impl ElectionTimer {
 
     /// Starts an election, but only if the voter set lists this controller with its current directory id. openraft
     /// checks only the node id, so it would let a node with a replaced disk vote in place of its former self.
-    #[expect(clippy::result_large_err, reason = "openraft defines the error")]
     async fn elect(&self, raft: &Raft) -> Result<(), Fatal> {
         let _exclusive = self.peers.log_access.write().await;
         let voters =
             raft.with_raft_state(|state| VoterSet::of(state.membership_state.effective().membership())).await?;
-        if voters.find(self.peers.roster.own.key()).is_some() { raft.trigger().elect().await } else { Ok(()) }
+        if voters.find(self.peers.roster.own.key()).is_some() { raft.trigger().elect(false).await } else { Ok(()) }
     }
 
     /// Records that another voter's process seems to have ended. If it was the leader, an election starts as soon as
@@ -152,7 +152,7 @@ impl ElectionTimer {
     /// learn the current term, because the response to a pre-vote carries no term.
     pub(crate) fn grant_pre_vote(&self, raft: &Raft, candidate: ReplicaKey, last: Option<LogId>) -> bool {
         let now = clock::monotonic();
-        let leader = raft.server_metrics().borrow().current_leader.map(node_id);
+        let leader = raft.server_metrics().borrow_watched().current_leader.map(node_id);
         let timeout = match leader {
             Some(leader) if self.peers.is_gone(leader) => self.peers.election.lease_ms(),
             _ => self.peers.leader_timeout_ms() * 3 / 4,
@@ -179,7 +179,7 @@ impl ElectionTimer {
     /// Handles EndQuorumEpoch: the leader is resigning, and asks this voter to be its successor. The election starts
     /// when the leader lease expires, since the other voters grant no vote before then.
     pub(crate) fn on_end_quorum_epoch(&self, raft: &Raft, from: NodeId, term: u64) {
-        let metrics = raft.server_metrics().borrow().clone();
+        let metrics = raft.server_metrics().borrow_watched().clone();
         if metrics.current_leader == Some(raft_id(from)) && metrics.vote.leader_id.term == term {
             let lease = self.peers.election.lease_ms();
             *self.stand_at.lock() = Some(clock::monotonic().plus_ms(lease + 10));
@@ -188,7 +188,7 @@ impl ElectionTimer {
     }
 
     async fn pre_vote(&self, raft: &Raft) -> bool {
-        let term = raft.server_metrics().borrow().vote.leader_id.term + 1;
+        let term = raft.server_metrics().borrow_watched().vote.leader_id.term + 1;
         let last = self.journal.last();
         if last.is_none() && !self.peers.may_found_cluster() {
             return false;

@@ -13,10 +13,11 @@ use std::time::Duration;
 use host::clock;
 use host::task::{self, JoinError, JoinSet};
 use openraft::LogIdOptionExt;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::raft::AppendEntriesRequest;
 
 use super::store::MAX_READ;
-use super::{Message, Network, Probes, Raft, Vote, epoch_of, raft_id};
+use super::{AppendResponse, Message, Network, Probes, Raft, Vote, epoch_of, raft_id, vote};
 use crate::files::entry::{Entry, LogId, term};
 use crate::files::voter_set::ReplicaKey;
 
@@ -65,7 +66,7 @@ impl Feeds {
     fn leadership(&self) -> Option<(Vote, LogId)> {
         let metrics = self.raft.metrics();
         let (vote, applied) = {
-            let metrics = metrics.borrow();
+            let metrics = metrics.borrow_watched();
             (metrics.vote, metrics.last_applied?)
         };
         let leads = vote.committed && vote.leader_id.voted_for == Some(raft_id(self.network.peers.me));
@@ -99,7 +100,7 @@ impl Feeds {
             }
             peers.note_response(observer, sent_at, matched, Some(committed));
             if matched >= Some(committed) {
-                let has_more = metrics.wait_for(|metrics| metrics.last_applied > Some(committed));
+                let has_more = metrics.wait_until(|metrics| metrics.last_applied > Some(committed));
                 let _ = task::timeout(self.heartbeat_interval(), has_more).await;
             }
         }
@@ -127,8 +128,8 @@ impl Feeds {
         let last = entries.last().map(|entry| entry.log_id).or(prev_log_id);
         let request = AppendEntriesRequest { vote, prev_log_id, entries, leader_commit: Some(committed) };
         match self.network.peers.send_entries(observer, vote, &Message::Append(request)).await? {
-            Message::AppendResponse(AppendEntriesResponse::Success) => Ok(Ok(last)),
-            Message::AppendResponse(AppendEntriesResponse::HigherVote(newer)) => Ok(Err(newer)),
+            Message::AppendResponse(AppendResponse::Success) => Ok(Ok(last)),
+            Message::AppendResponse(AppendResponse::HigherVote(newer)) => Ok(Err(newer)),
             _ => Err(io::Error::other("the observer's log has changed")),
         }
     }
@@ -152,8 +153,8 @@ impl Feeds {
         if self.probes.compare_with(observer).await?.1.diverges {
             return Err(io::Error::other("the observer's term is that of another cluster"));
         }
-        let leader_id = openraft::LeaderId { term: newer.leader_id.term, voted_for: None };
-        let (vote, last_log_id) = (Vote { leader_id, committed: false }, self.network.journal.last());
-        self.raft.vote(VoteRequest { vote, last_log_id }).await.map(drop).map_err(io::Error::other)
+        let undecided = vote::undecided(newer.leader_id.term);
+        let response = vote::request(&self.raft, &self.network.peers.election, undecided, self.network.journal.last());
+        response.await.map(drop).map_err(io::Error::other)
     }
 }

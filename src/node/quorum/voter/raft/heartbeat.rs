@@ -18,10 +18,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use host::clock::{self, Instant};
 use host::sync::Mutex;
 use host::task::{self, JoinSet};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::raft::AppendEntriesRequest;
 use storage::disk::STALL_MS;
 
-use super::{Message, Peers, Raft, raft_id};
+use super::{AppendResponse, Message, Peers, Raft, raft_id};
 use crate::files::journal::Journal;
 use crate::files::voter_set::ReplicaKey;
 
@@ -60,11 +61,12 @@ impl Heartbeats {
     /// not lead. The caller must limit the wait.
     pub(crate) async fn confirm(self: &Arc<Self>, raft: &Raft) -> Option<()> {
         let since = clock::monotonic();
-        let (vote, committed) = raft.with_raft_state(|state| (*state.vote_ref(), state.committed)).await.ok()?;
+        let (vote, committed) =
+            raft.with_raft_state(|state| (*state.vote_ref(), state.local_committed().copied())).await.ok()?;
         if !vote.committed || vote.leader_id.voted_for != Some(raft_id(self.peers.me)) {
             return None;
         }
-        raft.metrics().wait_for(|seen| seen.last_applied >= committed).await.ok()?;
+        raft.metrics().wait_until(|seen| seen.last_applied >= committed).await.ok()?;
         let beat = AppendEntriesRequest { vote, prev_log_id: None, entries: vec![], leader_commit: committed };
         let mut accepted = JoinSet::new();
         for target in self.peers.others() {
@@ -103,14 +105,16 @@ impl Heartbeats {
         // While committed entries wait to be applied: the last applied entry, and the time at which the wait began.
         let mut waiting = None;
         loop {
-            let leads = metrics.wait_for(|seen| seen.current_leader == Some(me) && seen.vote.committed).await;
+            let leads = metrics.wait_until(|seen| seen.current_leader == Some(me) && seen.vote.committed).await;
             let Ok(vote) = leads.map(|seen| seen.vote) else { return };
             let mut beats: JoinSet<bool> = JoinSet::new();
             let mut next = clock::monotonic();
             let mut had_majority_at = next;
-            while raft.server_metrics().borrow().vote == vote {
+            while raft.server_metrics().borrow_watched().vote == vote {
                 let next_round = task::next_round(self.peers.election.heartbeat_ms());
-                let Ok(committed) = raft.with_raft_state(|state| state.committed).await else { return };
+                let Ok(committed) = raft.with_raft_state(|state| state.local_committed().copied()).await else {
+                    return;
+                };
                 while beats.try_join_next().is_some() {}
                 let now = clock::monotonic();
                 // If this round is late, do not count the delay as time without a majority. This process was paused, so
@@ -122,7 +126,7 @@ impl Heartbeats {
                 }
                 let period = self.peers.election.longest_election_ms();
                 let is_paused = now.ms_since(had_majority_at) % (2 * period) >= period;
-                let applied = raft.metrics().borrow().last_applied;
+                let applied = raft.metrics().borrow_watched().last_applied;
                 waiting = waiting.filter(|(at, _)| *at == applied).or((applied < committed).then_some((applied, now)));
                 let is_stuck = waiting.is_some_and(|(_, since)| now.ms_since(since) >= STALL_MS.unsigned_abs());
                 let is_silent = is_paused || is_stuck || self.resigned.load(Ordering::Relaxed);
@@ -147,7 +151,7 @@ async fn send(peers: Arc<Peers>, journal: Arc<Journal>, raft: Raft, target: Repl
     match peers.request(target, &Message::Append(beat), peers.timeout_ms(target)).await {
         // Another election has taken place. openraft does not see this response, because these heartbeats bypass it.
         // Make openraft send a heartbeat of its own, so that it gets the same response and steps down.
-        Ok(Message::AppendResponse(AppendEntriesResponse::HigherVote(_))) => {
+        Ok(Message::AppendResponse(AppendResponse::HigherVote(_))) => {
             let _ = raft.trigger().heartbeat().await;
         }
         Ok(Message::AppendResponse(_)) => {

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use host::sync::Mutex;
 use model::batch::Batch;
 use model::{Offset, Timestamp};
+use openraft::async_runtime::WatchReceiver as _;
 
 use super::{MessageError, Raft, Vote};
 use crate::files::disk;
@@ -67,7 +68,7 @@ pub(crate) struct History {
 impl History {
     /// Returns the vote and the last committed entry, from openraft itself: its metrics may lag behind the journal.
     pub(crate) async fn state(&self) -> Result<(Vote, Option<LogId>), MessageError> {
-        let state = self.raft.with_raft_state(|state| (*state.vote_ref(), state.committed)).await;
+        let state = self.raft.with_raft_state(|state| (*state.vote_ref(), state.local_committed().copied())).await;
         state.map_err(|_| MessageError::Unavailable)
     }
 
@@ -102,7 +103,7 @@ impl History {
             // A leader has every entry of its term.
             leader_lacks |= found == Found::Missing && term(&point.id) == vote.leader_id.term;
         }
-        let is_leader = vote.committed && vote.leader_id.voted_for == Some(self.raft.metrics().borrow().id);
+        let is_leader = vote.committed && vote.leader_id.voted_for == Some(self.raft.metrics().borrow_watched().id);
         // A leader that was deposed in the meantime may have truncated its journal.
         let is_leader = is_leader && self.state().await?.0 == vote;
         let led_term = if is_leader { vote.leader_id.term } else { 0 };

@@ -13,6 +13,14 @@ impl openraft::Instant for Instant {
     fn now() -> Self {
         Self(clock::monotonic())
     }
+
+    fn checked_add(&self, duration: Duration) -> Option<Self> {
+        Some(*self + duration)
+    }
+
+    fn checked_sub(&self, duration: Duration) -> Option<Self> {
+        Some(*self - duration)
+    }
 }
 
 impl Add<Duration> for Instant {

@@ -5,11 +5,11 @@ mod tests;
 
 use bytes::Bytes;
 use model::{ClusterId, DirectoryId, NodeId, Uuid};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
 
 use super::history::{Account, Verdict};
 use super::split::Legitimacy;
-use super::{Introduction, Types, Vote};
+use super::{Introduction, Types, Vote, vote};
 use crate::files::codec::{Malformed, Reader, Writer};
 use crate::files::control::{Endpoint, Voter};
 use crate::files::entry::{self, Entry, LogId};
@@ -70,6 +70,17 @@ pub(crate) struct Envelope {
     pub(crate) to: NodeId,
 }
 
+/// A follower's response to the leader's entries.
+#[derive(Debug)]
+pub(crate) enum AppendResponse {
+    /// The follower has all entries of the request on its disk.
+    Success,
+    /// The follower lacks the entry that precedes those of the request.
+    Conflict,
+    /// The follower knows a newer term or leader.
+    HigherVote(Vote),
+}
+
 /// A request or response between voters.
 #[derive(Debug)]
 pub(crate) enum Message {
@@ -82,10 +93,10 @@ pub(crate) enum Message {
     PreVoteResponse {
         granted: bool,
     },
-    Vote(VoteRequest<u64>),
-    VoteResponse(VoteResponse<u64>),
+    Vote(VoteRequest<Types>),
+    VoteResponse(VoteResponse<Types>),
     Append(AppendEntriesRequest<Types>),
-    AppendResponse(AppendEntriesResponse<u64>),
+    AppendResponse(AppendResponse),
     /// A chunk of a snapshot, from byte `at` on.
     Snapshot {
         vote: Vote,
@@ -161,7 +172,7 @@ impl Message {
     pub(crate) fn responder_vote(&mut self) -> Option<&mut Vote> {
         match self {
             Self::VoteResponse(VoteResponse { vote, .. })
-            | Self::AppendResponse(AppendEntriesResponse::HigherVote(vote))
+            | Self::AppendResponse(AppendResponse::HigherVote(vote))
             | Self::SnapshotResponse { vote, .. }
             | Self::PartResponse { vote, .. } => Some(vote),
             _ => None,
@@ -256,7 +267,7 @@ impl Message {
                 encode_introduction(introduction, out);
             }
             Self::PreVoteResponse { granted } => out.bytes(&[(*granted).into()]),
-            Self::Vote(VoteRequest { vote, last_log_id }) => {
+            Self::Vote(VoteRequest { vote, last_log_id, .. }) => {
                 encode_vote(vote, out);
                 entry::encode_optional_id(last_log_id.as_ref(), out);
             }
@@ -273,13 +284,9 @@ impl Message {
                 entries.iter().for_each(|one| entry::encode(one, out));
             }
             Self::AppendResponse(response) => match response {
-                AppendEntriesResponse::Success => out.bytes(&[0]),
-                AppendEntriesResponse::PartialSuccess(upto) => {
-                    out.bytes(&[1]);
-                    entry::encode_optional_id(upto.as_ref(), out);
-                }
-                AppendEntriesResponse::Conflict => out.bytes(&[2]),
-                AppendEntriesResponse::HigherVote(vote) => {
+                AppendResponse::Success => out.bytes(&[0]),
+                AppendResponse::Conflict => out.bytes(&[2]),
+                AppendResponse::HigherVote(vote) => {
                     out.bytes(&[3]);
                     encode_vote(vote, out);
                 }
@@ -322,7 +329,7 @@ impl Message {
                 (term, last) => Self::PreVote { term, last },
             },
             1 => Self::PreVoteResponse { granted: boolean(from)? },
-            2 => Self::Vote(VoteRequest { vote: decode_vote(from)?, last_log_id: entry::decode_optional_id(from)? }),
+            2 => Self::Vote(VoteRequest::new(decode_vote(from)?, entry::decode_optional_id(from)?)),
             3 => Self::VoteResponse(VoteResponse {
                 vote: decode_vote(from)?,
                 vote_granted: boolean(from)?,
@@ -336,10 +343,9 @@ impl Message {
                 Self::Append(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
             }
             5 => Self::AppendResponse(match from.u8()? {
-                0 => AppendEntriesResponse::Success,
-                1 => AppendEntriesResponse::PartialSuccess(entry::decode_optional_id(from)?),
-                2 => AppendEntriesResponse::Conflict,
-                3 => AppendEntriesResponse::HigherVote(decode_vote(from)?),
+                0 => AppendResponse::Success,
+                2 => AppendResponse::Conflict,
+                3 => AppendResponse::HigherVote(decode_vote(from)?),
                 _ => return Err(Malformed),
             }),
             6 => Self::Snapshot {
@@ -428,7 +434,9 @@ fn decode_vote(from: &mut Reader<'_>) -> Result<Vote, Malformed> {
         return Err(Malformed);
     }
     Ok(match from.u8()? {
-        0 => Vote { leader_id: openraft::LeaderId { term, voted_for: None }, committed: false },
+        0 => vote::undecided(term),
+        // No election takes place in term 0.
+        _ if term == 0 => return Err(Malformed),
         1 => Vote::new(term, from.u64()?),
         2 => Vote::new_committed(term, from.u64()?),
         _ => return Err(Malformed),

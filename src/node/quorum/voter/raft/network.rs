@@ -8,14 +8,15 @@ use bytes::Bytes;
 use host::clock;
 use host::sync::Mutex;
 use host::task::JoinSet;
-use openraft::error::{Fatal, NetworkError, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{Backoff, RPCOption, RaftNetwork, RaftNetworkFactory};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
-use openraft::storage::Snapshot;
-use openraft::{AnyError, OptionalSend, StorageIOError};
+use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, VoteRequest, VoteResponse};
+use openraft::type_config::TypeConfigExt;
+use openraft::{OptionalSend, StorageError};
 
+use super::state_machine::Snapshot;
 use super::transfer::MAX_TRIES;
-use super::{Message, Peers, Types, Vote, ranking};
+use super::{AppendResponse, Message, Peers, Types, Vote, ranking};
 use crate::files::entry;
 use crate::files::journal::{Journal, StoredEntry};
 use crate::files::position::OffsetAndEpoch;
@@ -25,8 +26,6 @@ use crate::state::metadata_state_machine::{self, MetadataSnapshot, MetadataState
 /// The slowest rate at which a voter is expected to install a snapshot, in bytes per millisecond. The timeout of the
 /// last chunk includes the time to install the whole snapshot at this rate.
 const INSTALL_RATE: u64 = 1024;
-
-type Rpc<E> = RPCError<u64, Node, RaftError<u64, E>>;
 
 /// Creates openraft's client for each voter.
 #[derive(Clone)]
@@ -43,8 +42,6 @@ pub(crate) struct PeerClient {
     target: ReplicaKey,
     /// The task, if any, that is sending a snapshot to this voter because the voter's log diverges.
     log_transfer: JoinSet<()>,
-    /// False if the voter accepted the latest entries or snapshot. While this is true, openraft has more to send.
-    is_behind: bool,
 }
 
 impl Network {
@@ -62,7 +59,7 @@ impl RaftNetworkFactory<Types> for Network {
 
     async fn new_client(&mut self, target: u64, node: &Node) -> PeerClient {
         let target = ReplicaKey::of(target, node);
-        PeerClient { network: self.clone(), target, log_transfer: JoinSet::new(), is_behind: true }
+        PeerClient { network: self.clone(), target, log_transfer: JoinSet::new() }
     }
 }
 
@@ -203,7 +200,7 @@ fn chunk(file: Option<&host::fs::File>, at: u64, max_bytes: usize) -> io::Result
     Ok((bytes.into(), len as u64 == rest))
 }
 
-fn rpc_error<E: std::error::Error>(error: &io::Error) -> Rpc<E> {
+fn rpc_error(error: &io::Error) -> RPCError<Types> {
     match error.kind() {
         io::ErrorKind::TimedOut => RPCError::Network(NetworkError::new(error)),
         _ => RPCError::Unreachable(Unreachable::new(error)),
@@ -214,14 +211,17 @@ fn unexpected_response() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "the response does not match the request")
 }
 
-impl RaftNetwork<Types> for PeerClient {
+impl RaftNetworkV2<Types> for PeerClient {
+    type SnapshotData = MetadataSnapshot;
+
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         _: RPCOption,
-    ) -> Result<AppendEntriesResponse<u64>, Rpc<openraft::error::Infallible>> {
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
         let (vote, sent_at) = (rpc.vote, clock::monotonic());
-        let last_sent = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
+        let previous = rpc.prev_log_id;
+        let last_sent = rpc.last_log_id();
         // Read the log end before sending: the voter counts as caught up if it acknowledges this position.
         let log_end = self.network.journal.last();
         let (peers, target, is_empty) = (&self.network.peers, self.target, rpc.entries.is_empty());
@@ -230,42 +230,30 @@ impl RaftNetwork<Types> for PeerClient {
             true => peers.request(target, &message, peers.timeout_ms(target)).await,
             false => peers.send_entries(target, vote, &message).await,
         };
-        if !is_empty {
-            self.is_behind = !matches!(response, Ok(Message::AppendResponse(AppendEntriesResponse::Success)));
-        }
-        match response.map_err(|error| rpc_error(&error))? {
-            // The voter has a newer term, but do not tell openraft yet, because openraft would end its replication task
-            // for this voter. The voter lags, so openraft may be about to hand that task a snapshot, and would fail if
-            // the task had ended. The response to the next entries or snapshot will reveal the newer term.
-            Message::AppendResponse(AppendEntriesResponse::HigherVote(_)) if is_empty && self.is_behind => {
-                Err(RPCError::Network(NetworkError::new(&io::Error::other("the voter knows a newer term"))))
+        match (response.map_err(|error| rpc_error(&error))?, previous) {
+            (Message::AppendResponse(AppendResponse::Success), _) => {
+                peers.note_response(target, sent_at, last_sent, log_end);
+                Ok(Ok(last_sent))
             }
-            Message::AppendResponse(response) => {
-                let matched = match &response {
-                    AppendEntriesResponse::Success => last_sent,
-                    AppendEntriesResponse::PartialSuccess(upto) => *upto,
-                    AppendEntriesResponse::Conflict | AppendEntriesResponse::HigherVote(_) => None,
-                };
-                if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
-                    self.network.peers.note_response(self.target, sent_at, matched, log_end);
-                }
-                Ok(response)
+            (Message::AppendResponse(AppendResponse::Conflict), Some(log_id)) => {
+                peers.note_response(target, sent_at, None, log_end);
+                Ok(Err(AppendError::Conflict { log_id, hint: None }))
             }
-            Message::DivergingLog => {
-                self.network.peers.note_response(self.target, sent_at, None, log_end);
+            (Message::AppendResponse(AppendResponse::HigherVote(newer)), _) => Ok(Err(AppendError::HigherVote(newer))),
+            (Message::DivergingLog, _) => {
+                peers.note_response(target, sent_at, None, log_end);
                 self.send_whole_log(vote);
-                let error = io::Error::other("the voter's log diverges; sending it a snapshot");
-                Err(RPCError::Unreachable(Unreachable::new(&error)))
+                Err(rpc_error(&io::Error::other("the voter's log diverges; sending it a snapshot")))
             }
-            _ => Err(RPCError::Unreachable(Unreachable::new(&unexpected_response()))),
+            _ => Err(rpc_error(&unexpected_response())),
         }
     }
 
     async fn vote(
         &mut self,
-        mut rpc: VoteRequest<u64>,
+        mut rpc: VoteRequest<Types>,
         _: RPCOption,
-    ) -> Result<VoteResponse<u64>, Rpc<openraft::error::Infallible>> {
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         let (requested, peers) = (rpc.vote, &self.network.peers);
         rpc.last_log_id = ranking::last_entry_for(self.target, rpc.last_log_id, &self.network.journal, peers).await;
         let response = peers.request(self.target, &Message::Vote(rpc), peers.vote_ms(self.target)).await;
@@ -283,19 +271,17 @@ impl RaftNetwork<Types> for PeerClient {
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: Snapshot<Types>,
+        snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _: RPCOption,
-    ) -> Result<SnapshotResponse<u64>, StreamingError<Types, Fatal<u64>>> {
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let (matched, sent_at) = (snapshot.meta.last_log_id, clock::monotonic());
-        self.is_behind = true;
         tokio::select! {
             biased;
             closed = cancel => Err(closed.into()),
-            sent = self.network.send_snapshot(self.target, vote, *snapshot.snapshot) => match sent {
+            sent = self.network.send_snapshot(self.target, vote, snapshot.snapshot) => match sent {
                 Ok(theirs) => {
                     if theirs <= vote {
-                        self.is_behind = false;
                         self.network.peers.note_response(
                             self.target,
                             sent_at,
@@ -308,16 +294,13 @@ impl RaftNetwork<Types> for PeerClient {
                 Err(SendError::Remote(error)) => Err(Unreachable::new(&error).into()),
                 // An unreadable snapshot file is not fatal, because the scrubber replaces the file. Let openraft retry.
                 Err(SendError::Local(error)) if host::fs::is_unreadable(&error) => Err(Unreachable::new(&error).into()),
-                Err(SendError::Local(error)) => {
-                    let error = StorageIOError::read_snapshot(None, AnyError::new(&error));
-                    Err(openraft::StorageError::from(error).into())
-                }
+                Err(SendError::Local(error)) => Err(StorageError::read_snapshot(None, Types::err_from_error(&error)).into()),
             },
         }
     }
 
-    fn backoff(&self) -> Backoff {
+    fn backoff(&self) -> Option<Backoff> {
         let pause = Duration::from_millis(self.network.peers.election.heartbeat_ms());
-        Backoff::new(std::iter::repeat(pause))
+        Some(Backoff::new(std::iter::repeat(pause)))
     }
 }

@@ -21,7 +21,8 @@ use host::clock;
 use host::sync::Mutex;
 use host::task::{self, JoinError, JoinSet};
 use model::{LeaderEpoch, NodeId, Offset};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::raft::{AppendEntriesRequest, AppendError};
 use tokio::sync::{Mutex as AsyncMutex, watch};
 
 use super::contact::Peer;
@@ -133,7 +134,8 @@ impl Probes {
             let next = task::next_round(INTERVAL_MS);
             if let Ok(Some(last)) = self.probe(node).await {
                 behind = self.nudge(node, last, behind).await;
-                let leads = self.history.raft.server_metrics().borrow().current_leader == Some(raft_id(node.id));
+                let leads =
+                    self.history.raft.server_metrics().borrow_watched().current_leader == Some(raft_id(node.id));
                 if (leads || self.peers.contact(node, |contact| contact.diverges))
                     && let Err(error) = self.compare_with(node).await
                 {
@@ -197,7 +199,7 @@ impl Probes {
 
     /// Responds to a probe. `is_voter` says whether the sender is a voter of this quorum.
     pub(crate) fn on_probe(&self, is_voter: bool) -> Result<Message, MessageError> {
-        if self.history.raft.metrics().borrow().running_state.is_err() {
+        if self.history.raft.metrics().borrow_watched().running_state.is_err() {
             return Err(MessageError::Unavailable);
         }
         let journal = &self.history.journal;
@@ -270,13 +272,13 @@ impl Probes {
     pub(crate) async fn accept(&self, vote: Vote) -> Result<Option<Vote>, MessageError> {
         let _accepting = self.accepting.lock().await;
         let (known, _) = self.history.state().await?;
-        // openraft panics if it compares the votes of two leaders of one term.
+        // openraft assumes that a term has one leader, and would just reject the second one again and again.
         if known.committed && known.leader_id.term == vote.leader_id.term && known != vote {
             return Err(MessageError::SecondLeader);
         }
         let empty = AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
         match self.history.raft.append_entries(empty).await.map_err(|_| MessageError::Unavailable)? {
-            AppendEntriesResponse::HigherVote(newer) => Ok(Some(newer)),
+            Err(AppendError::HigherVote(newer)) => Ok(Some(newer)),
             _ => Ok(None),
         }
     }
@@ -366,7 +368,7 @@ impl Probes {
             self.peers.limit_matched(node, last);
             // No term is 0, so this batch never matches the log.
             let batch = batches::control_batch(Offset(0), LeaderEpoch(0), clock::now(), &[Control::SnapshotFooter]);
-            let _ = self.history.raft.client_write_ff(Proposal::new(batch.ok()?).ok()?).await;
+            let _ = self.history.raft.client_write_ff(Proposal::new(batch.ok()?).ok()?, None).await;
         }
         Some((last, probes))
     }

@@ -1,29 +1,18 @@
-//! The async runtime for openraft. It uses the `host` crate for tasks, timers and random numbers. It also disables
-//! openraft's own message timeouts.
-//!
-//! With those timeouts, openraft would wait only one heartbeat interval for a response, even to a very large message.
-//! Instead, [`super::Peers`] chooses a timeout for each message, based on its size and the link that carries it.
+//! The async runtime for openraft. It uses the `host` crate for tasks, timers and random numbers.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use host::{random, task};
-use openraft::{AsyncRuntime, OptionalSend, TokioRuntime};
-use rand_core::RngCore;
+use openraft::{AsyncRuntime, OptionalSend};
+use openraft_rt_tokio::{TokioMpsc, TokioMutex, TokioOneshot, TokioRuntime, TokioWatch};
+use rand_core::TryRng;
 
 use super::instant::Instant;
 
-/// Timeouts shorter than this are assumed to be openraft's message timeouts, and are disabled.
-const MIN_OTHER_TIMEOUT: Duration = Duration::from_secs(1);
-/// The duration that stands in for a disabled timeout. It is longer than any timeout that [`super::Peers`] sets.
-const NEVER: Duration = Duration::from_secs(24 * 60 * 60);
-
-/// The interval of openraft's ticks. It can be long, because the ticks have almost no work: openraft's own elections
-/// and heartbeats are turned off, and a leader never removes itself.
-const TICK: Duration = Duration::from_secs(2);
-
-/// openraft's runtime.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Runtime;
+/// openraft's runtime. Only openraft's helpers for tests create a value of this type; a node has its own threads.
+#[derive(Debug)]
+pub(crate) struct Runtime(TokioRuntime);
 
 impl AsyncRuntime for Runtime {
     type JoinError = task::JoinError;
@@ -34,9 +23,10 @@ impl AsyncRuntime for Runtime {
     type Timeout<R, T: Future<Output = R> + OptionalSend> = task::Timeout<T>;
     type ThreadLocalRng = NodeRng;
     // Reuse Tokio's channels, which work without a Tokio runtime.
-    type OneshotSender<T: OptionalSend> = <TokioRuntime as AsyncRuntime>::OneshotSender<T>;
-    type OneshotReceiver<T: OptionalSend> = <TokioRuntime as AsyncRuntime>::OneshotReceiver<T>;
-    type OneshotReceiverError = <TokioRuntime as AsyncRuntime>::OneshotReceiverError;
+    type Mpsc = TokioMpsc;
+    type Watch = TokioWatch;
+    type Oneshot = TokioOneshot;
+    type Mutex<T: OptionalSend + 'static> = TokioMutex<T>;
 
     fn spawn<T>(future: T) -> Self::JoinHandle<T::Output>
     where
@@ -50,13 +40,12 @@ impl AsyncRuntime for Runtime {
         task::sleep(duration)
     }
 
-    /// Ignores the deadline and sleeps for about `TICK`. openraft calls this only to wait between its ticks.
-    fn sleep_until(_: Self::Instant) -> Self::Sleep {
-        task::sleep_about(TICK)
+    fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
+        task::sleep_until(deadline.0)
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Self::Timeout<R, F> {
-        task::timeout(if duration < MIN_OTHER_TIMEOUT { NEVER } else { duration }, future)
+        task::timeout(duration, future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(deadline: Self::Instant, future: F) -> Self::Timeout<R, F> {
@@ -71,28 +60,30 @@ impl AsyncRuntime for Runtime {
         NodeRng
     }
 
-    fn oneshot<T: OptionalSend>() -> (Self::OneshotSender<T>, Self::OneshotReceiver<T>) {
-        TokioRuntime::oneshot()
+    fn new(threads: usize) -> Self {
+        Self(TokioRuntime::new(threads))
+    }
+
+    fn block_on<F: Future<Output = T>, T>(&mut self, future: F) -> T {
+        self.0.block_on(future)
     }
 }
 
 /// The node's random numbers, for openraft.
 pub(crate) struct NodeRng;
 
-impl RngCore for NodeRng {
-    fn next_u32(&mut self) -> u32 {
-        u32::from_le_bytes(random::bytes())
+impl TryRng for NodeRng {
+    type Error = Infallible;
+
+    fn try_next_u32(&mut self) -> Result<u32, Infallible> {
+        Ok(u32::from_le_bytes(random::bytes()))
     }
 
-    fn next_u64(&mut self) -> u64 {
-        u64::from_le_bytes(random::bytes())
+    fn try_next_u64(&mut self) -> Result<u64, Infallible> {
+        Ok(u64::from_le_bytes(random::bytes()))
     }
 
-    fn fill_bytes(&mut self, out: &mut [u8]) {
-        random::fill(out);
-    }
-
-    fn try_fill_bytes(&mut self, out: &mut [u8]) -> Result<(), rand_core::Error> {
+    fn try_fill_bytes(&mut self, out: &mut [u8]) -> Result<(), Infallible> {
         random::fill(out);
         Ok(())
     }
@@ -103,6 +94,7 @@ mod tests {
     use host::clock;
     use host::system::System;
     use model::Timestamp;
+    use rand_core::Rng;
 
     use super::*;
 

@@ -6,15 +6,18 @@ use std::sync::Arc;
 use bytes::Bytes;
 use host::sync::Mutex;
 use openraft::ServerState;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::raft::{AppendEntriesRequest, AppendError, VoteRequest, VoteResponse};
 use tokio::sync::{Mutex as AsyncMutex, mpsc, oneshot};
 
 use super::empty_voter::EmptyVoter;
 use super::peers::LeaderMessageGuard;
 use super::probes::Change;
+use super::state_machine::snapshot_of;
 use super::transfer::{PartOutcome, Reassembly};
 use super::{
-    ElectionTimer, Envelope, Message, MessageError, Peers, Probes, Raft, Types, Vote, ranking, split, unelectable,
+    AppendResponse, ElectionTimer, Envelope, Message, MessageError, Peers, Probes, Raft, Types, Vote, ranking, split,
+    unelectable, vote,
 };
 use crate::files::disk;
 use crate::files::entry::{LogId, Members, term};
@@ -125,7 +128,7 @@ impl Server {
             }
             Message::Vote(_) if self.peers.refuses(from) => return Err(MessageError::Refused),
             Message::Vote(request) if self.empty_voter.withholds_vote(from, request.last_log_id) => {
-                let vote = self.raft.server_metrics().borrow().vote;
+                let vote = self.raft.server_metrics().borrow_watched().vote;
                 Message::VoteResponse(VoteResponse { vote, vote_granted: false, last_log_id: None })
             }
             Message::Vote(request) => self.vote(request).await?,
@@ -133,7 +136,7 @@ impl Server {
             Message::Part { vote, transfer, at, total, bytes } => {
                 let _guard = self.admit(from, vote, Change::None).await?;
                 self.peers.note_starved(false);
-                let known = self.raft.server_metrics().borrow().vote;
+                let known = self.raft.server_metrics().borrow_watched().vote;
                 if known > vote {
                     Message::PartResponse { vote: known, received: 0 }
                 } else {
@@ -180,7 +183,7 @@ impl Server {
 
     /// Rejects implausibly high terms: one forged vote with the maximum term would make further elections impossible.
     fn check_term(&self, message: &Message) -> Result<(), MessageError> {
-        let known = self.raft.server_metrics().borrow().vote.leader_id.term;
+        let known = self.raft.server_metrics().borrow_watched().vote.leader_id.term;
         match message.term() {
             Some(term) if term > known.saturating_add(MAX_MISSED_ELECTIONS) => {
                 Err(MessageError::TermTooHigh { term, known })
@@ -213,7 +216,7 @@ impl Server {
     }
 
     /// Passes a vote request on to openraft, which compares logs only by the ids of their last entries.
-    async fn vote(&self, mut request: VoteRequest<u64>) -> Result<Message, MessageError> {
+    async fn vote(&self, mut request: VoteRequest<Types>) -> Result<Message, MessageError> {
         let is_synthetic = request.last_log_id.and_then(synthetic_position).is_some();
         // Let no entries arrive between the comparison and the vote.
         let _exclusive = if is_synthetic { Some(self.peers.log_access.write().await) } else { None };
@@ -221,8 +224,8 @@ impl Server {
             // The candidate's log is behind. Present it as empty, so that openraft refuses the vote.
             request.last_log_id = None;
         }
-        let response = self.raft.vote(request).await.map_err(|_| MessageError::Unavailable)?;
-        Ok(Message::VoteResponse(response))
+        let response = vote::request(&self.raft, &self.peers.election, request.vote, request.last_log_id).await;
+        response.map(Message::VoteResponse).map_err(|_| MessageError::Unavailable)
     }
 
     /// Returns true if the local log is unconfirmed and conflicts with the leader's log, as seen in `request`.
@@ -245,9 +248,8 @@ impl Server {
         let guard = match self.admit(from, vote, change).await {
             // Make the sender step down, so that a new term gets a single leader.
             Err(MessageError::SecondLeader) => {
-                let leader_id = openraft::LeaderId { term: vote.leader_id.term + 1, voted_for: None };
-                let next = Vote { leader_id, committed: false };
-                return Ok(Message::AppendResponse(AppendEntriesResponse::HigherVote(next)));
+                let next = vote::undecided(vote.leader_id.term + 1);
+                return Ok(Message::AppendResponse(AppendResponse::HigherVote(next)));
             }
             admitted => admitted?,
         };
@@ -257,7 +259,7 @@ impl Server {
         }
         if self.diverges(&request) {
             return Ok(match self.probes.accept(vote).await? {
-                Some(newer) => Message::AppendResponse(AppendEntriesResponse::HigherVote(newer)),
+                Some(newer) => Message::AppendResponse(AppendResponse::HigherVote(newer)),
                 None => Message::DivergingLog,
             });
         }
@@ -273,8 +275,12 @@ impl Server {
             request.prev_log_id = committed.filter(|id| self.journal.position_of(*id).is_some());
         }
         let _shared = self.peers.log_access.read().await;
-        let response = self.raft.append_entries(request).await.map_err(|_| MessageError::Unavailable)?;
-        if let (AppendEntriesResponse::Success, Some(last)) = (&response, last) {
+        let response = match self.raft.append_entries(request).await.map_err(|_| MessageError::Unavailable)? {
+            Ok(_) => AppendResponse::Success,
+            Err(AppendError::Conflict { .. }) => AppendResponse::Conflict,
+            Err(AppendError::HigherVote(newer)) => AppendResponse::HigherVote(newer),
+        };
+        if let (AppendResponse::Success, Some(last)) = (&response, last) {
             self.probes.note_appended(from, last);
         }
         Ok(Message::AppendResponse(response))
@@ -298,7 +304,7 @@ impl Server {
 
     /// Records that a message from the leader has arrived, unless the message's term is stale.
     fn note_leader_message(&self, from: ReplicaKey, vote: &Vote) -> Option<LeaderMessageGuard<'_>> {
-        let known = self.raft.server_metrics().borrow().vote.leader_id.term;
+        let known = self.raft.server_metrics().borrow_watched().vote.leader_id.term;
         (vote.committed && vote.leader_id.term >= known)
             .then(|| self.peers.on_leader_message(from, vote.leader_id.term))
     }
@@ -310,7 +316,7 @@ impl Server {
         bytes: Bytes,
         done: bool,
     ) -> Result<Message, MessageError> {
-        let known = self.raft.server_metrics().borrow().vote;
+        let known = self.raft.server_metrics().borrow_watched().vote;
         if known > vote {
             return Ok(Message::SnapshotResponse { vote: known, received: 0 });
         }
@@ -390,6 +396,11 @@ impl Server {
     }
 
     async fn install(&self, vote: Vote, mut snapshot: MetadataSnapshot) -> Result<Message, MessageError> {
+        // The sender may have been deposed, and have applied its successor's entries, before it took the snapshot.
+        // openraft would panic at a snapshot that is newer than its sender's term.
+        if snapshot.mark.id.is_some_and(|last| term(&last) > vote.leader_id.term) {
+            return Err(MessageError::Unavailable);
+        }
         if let Some(voters) = snapshot.kraft_state.dynamic_voters() {
             snapshot.mark.members = Members::new(None, voter_set::membership(voters));
         } else if snapshot.mark.position.end.0 == 0 {
@@ -406,15 +417,13 @@ impl Server {
         {
             let prev_log_id = Some(crate::files::entry::log_id(term(&last), later.id.index));
             let conflict = AppendEntriesRequest { vote, prev_log_id, entries: Vec::new(), leader_commit: None };
-            self.raft.append_entries(conflict).await.map_err(|_| MessageError::Unavailable)?;
+            let _rejection = self.raft.append_entries(conflict).await.map_err(|_| MessageError::Unavailable)?;
         }
-        let meta = openraft::SnapshotMeta {
-            last_log_id: snapshot.mark.id,
-            last_membership: snapshot.mark.members.clone(),
-            snapshot_id: snapshot.id().file_name(),
-        };
-        let snapshot = openraft::Snapshot { meta, snapshot: Box::new(snapshot) };
-        let response = self.raft.install_full_snapshot(vote, snapshot).await.map_err(|_| MessageError::Unavailable)?;
+        let response = self
+            .raft
+            .install_full_snapshot(vote, snapshot_of(snapshot))
+            .await
+            .map_err(|_| MessageError::Unavailable)?;
         Ok(Message::SnapshotResponse { vote: response.vote, received: u64::MAX })
     }
 
@@ -426,5 +435,5 @@ impl Server {
 
 /// Returns true if this voter is the leader.
 pub(crate) fn is_leader(raft: &Raft) -> bool {
-    raft.server_metrics().borrow().state == ServerState::Leader
+    raft.server_metrics().borrow_watched().state == ServerState::Leader
 }

@@ -4,19 +4,20 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use futures_util::{Stream, TryStreamExt};
 use host::sync::Mutex;
-use openraft::storage::{RaftStateMachine, Snapshot};
-use openraft::{AnyError, OptionalSend, RaftSnapshotBuilder, SnapshotMeta, StorageError, StorageIOError};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::type_config::alias::{SnapshotMetaOf, SnapshotOf};
+use openraft::{OptionalSend, RaftSnapshotBuilder, SnapshotMeta};
 
 use super::Types;
 use crate::files::disk;
 use crate::files::entry::{Entry, LogId, Members};
 use crate::files::position::ApplyResult;
-use crate::files::voter_set::Node;
 use crate::state::metadata_state_machine::{MetadataSnapshot, MetadataStateMachine, StateMachineError};
 use crate::state::publisher::ImagePublisher;
 
-type Failed = StorageError<u64>;
+pub(super) type Snapshot = SnapshotOf<Types, MetadataSnapshot>;
 
 /// The metadata state machine as openraft sees it. Clones share the state.
 #[derive(Clone)]
@@ -46,16 +47,12 @@ impl StateMachineAdapter {
         }
     }
 
-    #[expect(clippy::result_large_err, reason = "openraft defines the error")]
     async fn blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Self) -> Result<T, StateMachineError> + Send + 'static,
-    ) -> Result<T, Failed> {
+    ) -> io::Result<T> {
         let this = self.clone();
-        let done = disk::blocking(move || work(&this)).await.map_err(io::Error::other);
-        done.map_err(StateMachineError::from)
-            .and_then(|result| result)
-            .map_err(|error| StorageIOError::write_state_machine(AnyError::new(&error)).into())
+        disk::blocking(move || work(&this)).await.map_err(io::Error::other)?.map_err(io::Error::other)
     }
 
     fn apply_all(&self, entries: &[Entry]) -> Result<Vec<ApplyResult>, StateMachineError> {
@@ -85,61 +82,60 @@ impl StateMachineAdapter {
     }
 }
 
-fn snapshot_of(snapshot: MetadataSnapshot) -> Snapshot<Types> {
-    let meta = SnapshotMeta {
-        last_log_id: snapshot.mark.id,
-        last_membership: snapshot.mark.members.clone(),
-        snapshot_id: snapshot.id().file_name(),
-    };
-    Snapshot { meta, snapshot: Box::new(snapshot) }
+/// Adds openraft's description to a snapshot.
+pub(super) fn snapshot_of(snapshot: MetadataSnapshot) -> Snapshot {
+    let meta = SnapshotMeta { last_log_id: snapshot.mark.id, last_membership: snapshot.mark.members.clone() };
+    Snapshot { meta, snapshot }
 }
 
 impl RaftSnapshotBuilder<Types> for StateMachineAdapter {
-    async fn build_snapshot(&mut self) -> Result<Snapshot<Types>, Failed> {
+    type SnapshotData = MetadataSnapshot;
+
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let this = self.clone();
         self.blocking(move |_| Ok(snapshot_of(this.state_machine.lock().take_snapshot()))).await
     }
 }
 
 impl RaftStateMachine<Types> for StateMachineAdapter {
+    type SnapshotData = MetadataSnapshot;
     type SnapshotBuilder = Self;
 
-    async fn applied_state(&mut self) -> Result<(Option<LogId>, Members), Failed> {
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, Members)> {
         let state_machine = self.state_machine.lock();
         Ok((state_machine.mark().id, state_machine.mark().members.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<ApplyResult>, Failed>
+    async fn apply<S>(&mut self, entries: S) -> io::Result<()>
     where
-        I: IntoIterator<Item = Entry> + OptionalSend,
-        I::IntoIter: OptionalSend,
+        S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + OptionalSend,
     {
-        let entries: Vec<Entry> = entries.into_iter().collect();
-        self.blocking(move |this| this.apply_all(&entries)).await
+        let (entries, responders): (Vec<Entry>, Vec<_>) = entries.try_collect().await?;
+        // Respond only once the image is published, so that whoever gets a response also sees its records.
+        let results = self.blocking(move |this| this.apply_all(&entries)).await?;
+        for (responder, result) in responders.into_iter().zip(results) {
+            if let Some(responder) = responder {
+                responder.send(result);
+            }
+        }
+        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> Self {
         self.clone()
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<MetadataSnapshot>, Failed> {
-        // Never called, because this crate receives a snapshot's chunks itself and hands openraft the whole snapshot.
-        // Return a snapshot of the current state just to satisfy the trait.
-        let this = self.clone();
-        self.blocking(move |_| Ok(Box::new(this.state_machine.lock().take_snapshot()))).await
-    }
-
     async fn install_snapshot(
         &mut self,
-        meta: &SnapshotMeta<u64, Node>,
-        mut snapshot: Box<MetadataSnapshot>,
-    ) -> Result<(), Failed> {
+        meta: &SnapshotMetaOf<Types>,
+        mut snapshot: MetadataSnapshot,
+    ) -> io::Result<()> {
         snapshot.mark.id = meta.last_log_id;
         snapshot.mark.members = meta.last_membership.clone();
-        self.blocking(move |this| this.install(*snapshot)).await
+        self.blocking(move |this| this.install(snapshot)).await
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<Types>>, Failed> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
         Ok(self.state_machine.lock().latest_snapshot().map(snapshot_of))
     }
 }

@@ -8,18 +8,16 @@ use std::sync::Arc;
 
 use host::sync::Mutex;
 use model::{DirectoryId, NodeId};
-use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
-use openraft::{AnyError, OptionalSend, RaftLogReader, StorageError, StorageIOError};
+use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
+use openraft::{LogIdOptionExt, OptionalSend, RaftLogReader};
 
-use super::{Types, Vote, epoch_of, node_id, raft_id};
+use super::{LeaderId, Types, Vote, epoch_of, node_id, raft_id, vote};
 use crate::files::disk;
 use crate::files::entry::{Entry, LogId, term};
 use crate::files::journal::Journal;
 use crate::files::mark::{RaftMark, RaftMarks};
 use crate::files::quorum_state::QuorumState;
 use crate::state::metadata_state_machine::MetadataStateMachine;
-
-type Failed = StorageError<u64>;
 
 /// Maximum bytes of entries read for one AppendEntries request. The first entry is always included.
 pub(super) const MAX_READ: usize = 1024 * 1024;
@@ -59,9 +57,7 @@ impl Store {
         let written = QuorumState::read(dir)?;
         // Start in the last entry's term or a later one, even if `quorum-state` is missing. Otherwise a
         // second leader could be elected for a past term.
-        let floor = journal
-            .last()
-            .map(|id| Vote { leader_id: openraft::LeaderId { term: term(&id), voted_for: None }, committed: false });
+        let floor = journal.last().map(|id| vote::undecided(term(&id)));
         let latest = match (written.as_ref().map(vote_of), floor) {
             (Some(vote), Some(floor)) if floor.leader_id.term > vote.leader_id.term => Some(floor),
             (vote, floor) => vote.or(floor.filter(|floor| floor.leader_id.term > 0)),
@@ -87,15 +83,9 @@ impl Store {
         votes.write(&self.dir, &vote)
     }
 
-    #[expect(clippy::result_large_err, reason = "openraft defines the error")]
-    async fn blocking<T: Send + 'static>(
-        &self,
-        wrap: fn(AnyError) -> StorageIOError<u64>,
-        work: impl FnOnce(&Self) -> io::Result<T> + Send + 'static,
-    ) -> Result<T, Failed> {
+    async fn blocking(&self, work: impl FnOnce(&Self) -> io::Result<()> + Send + 'static) -> io::Result<()> {
         let this = self.clone();
-        let done = disk::blocking(move || work(&this)).await.map_err(io::Error::other);
-        done.and_then(|result| result).map_err(|error| wrap(AnyError::new(&error)).into())
+        disk::blocking(move || work(&this)).await.map_err(io::Error::other)?
     }
 
     fn purge_upto(&self, upto: LogId) -> io::Result<()> {
@@ -144,18 +134,22 @@ impl Votes {
 fn vote_of(state: &QuorumState) -> Vote {
     let term = u64::try_from(state.epoch.0).unwrap_or(0);
     let candidate = [state.leader, state.voted].into_iter().find(|node| *node != NodeId::NONE).map(raft_id);
-    Vote { leader_id: openraft::LeaderId { term, voted_for: candidate }, committed: false }
+    Vote { leader_id: LeaderId { term, voted_for: candidate }, committed: false }
 }
 
 impl RaftLogReader<Types> for Store {
     async fn try_get_log_entries<R: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: R,
-    ) -> Result<Vec<Entry>, Failed> {
+    ) -> io::Result<Vec<Entry>> {
         Ok(self.journal.read(range, usize::MAX))
     }
 
-    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, Failed> {
+    async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
+        Ok(self.votes.lock().latest)
+    }
+
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         Ok(self.journal.read(start..end, MAX_READ))
     }
 }
@@ -163,7 +157,7 @@ impl RaftLogReader<Types> for Store {
 impl RaftLogStorage<Types> for Store {
     type LogReader = Self;
 
-    async fn get_log_state(&mut self) -> Result<LogState<Types>, Failed> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
         Ok(LogState { last_purged_log_id: self.journal.base().0, last_log_id: self.journal.last() })
     }
 
@@ -171,7 +165,7 @@ impl RaftLogStorage<Types> for Store {
         self.clone()
     }
 
-    async fn save_vote(&mut self, vote: &Vote) -> Result<(), Failed> {
+    async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let vote = *vote;
         let work = move |this: &Self| {
             let mut votes = this.votes.lock();
@@ -187,29 +181,25 @@ impl RaftLogStorage<Types> for Store {
             let has_other_won = vote.committed && vote.leader_id.voted_for != Some(raft_id(votes.own));
             if has_other_won && written_vote == Some(vote.leader_id) { Ok(()) } else { votes.write(&this.dir, &vote) }
         };
-        self.blocking(StorageIOError::write_vote, work).await
+        self.blocking(work).await
     }
 
-    async fn read_vote(&mut self) -> Result<Option<Vote>, Failed> {
-        Ok(self.votes.lock().latest)
-    }
-
-    async fn append<I>(&mut self, entries: I, callback: LogFlushed<Types>) -> Result<(), Failed>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
-        self.blocking(StorageIOError::write_logs, move |this| this.journal.append(entries)).await?;
-        callback.log_io_completed(Ok(()));
+        self.blocking(move |this| this.journal.append(entries)).await?;
+        callback.io_completed(Ok(()));
         Ok(())
     }
 
-    async fn truncate(&mut self, since: LogId) -> Result<(), Failed> {
-        self.blocking(StorageIOError::write_logs, move |this| this.journal.truncate(since.index)).await
+    async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
+        self.blocking(move |this| this.journal.truncate(last.next_index())).await
     }
 
-    async fn purge(&mut self, upto: LogId) -> Result<(), Failed> {
-        self.blocking(StorageIOError::write_logs, move |this| this.purge_upto(upto)).await
+    async fn purge(&mut self, upto: LogId) -> io::Result<()> {
+        self.blocking(move |this| this.purge_upto(upto)).await
     }
 }

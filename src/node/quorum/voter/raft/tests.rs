@@ -6,7 +6,7 @@ use std::sync::Arc;
 use host::sync::Mutex;
 use model::{LeaderEpoch, NodeId, Offset, Timestamp};
 use openraft::storage::RaftLogStorage;
-use openraft::testing::{StoreBuilder, Suite};
+use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::{EntryPayload, StorageError};
 use tokio::sync::watch;
 
@@ -48,7 +48,7 @@ fn state_machine(dir: &std::path::Path) -> MetadataStateMachine {
 }
 
 impl StoreBuilder<Types, Store, StateMachineAdapter, tempfile::TempDir> for Fresh {
-    async fn build(&self) -> Result<(tempfile::TempDir, Store, StateMachineAdapter), StorageError<u64>> {
+    async fn build(&self) -> Result<(tempfile::TempDir, Store, StateMachineAdapter), StorageError<Types>> {
         let dir = tempfile::tempdir().unwrap();
         let state_machine = state_machine(dir.path());
         let applied = state_machine.applied();
@@ -69,9 +69,9 @@ impl StoreBuilder<Types, Store, StateMachineAdapter, tempfile::TempDir> for Fres
     }
 }
 
-#[test]
-fn the_storage_passes_openrafts_test_suite() {
-    Suite::test_all(Fresh).unwrap();
+#[tokio::test]
+async fn the_storage_passes_openrafts_test_suite() {
+    Suite::test_all(Fresh).await.unwrap();
 }
 
 #[tokio::test]

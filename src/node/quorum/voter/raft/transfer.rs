@@ -6,10 +6,9 @@ use std::io;
 use bytes::{Bytes, BytesMut};
 use host::clock;
 use model::NodeId;
-use openraft::raft::AppendEntriesResponse;
 use tokio::sync::{Mutex, MutexGuard};
 
-use super::{Message, Peers, Vote};
+use super::{AppendResponse, Message, Peers, Vote};
 use crate::files::voter_set::ReplicaKey;
 
 /// A transfer fails after this many consecutive attempts that make no progress.
@@ -37,7 +36,7 @@ impl Peers {
             let sent_at = clock::monotonic();
             match self.request(target, &part, self.transfer_ms(end - at)).await {
                 Ok(Message::PartResponse { vote: newer, .. }) if newer > vote => {
-                    return Ok(Message::AppendResponse(AppendEntriesResponse::HigherVote(newer)));
+                    return Ok(Message::AppendResponse(AppendResponse::HigherVote(newer)));
                 }
                 Ok(Message::PartResponse { received, .. }) => {
                     let received = usize::try_from(received).unwrap_or(total).min(total);

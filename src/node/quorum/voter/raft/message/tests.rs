@@ -28,13 +28,12 @@ fn all() -> Vec<Message> {
     vec![
         Message::PreVote { term: 4, last: prev_log_id },
         Message::PreVoteResponse { granted: true },
-        Message::Vote(VoteRequest { vote: Vote::new(4, 2), last_log_id: None }),
-        Message::VoteResponse(VoteResponse { vote: Vote::default(), vote_granted: true, last_log_id: prev_log_id }),
+        Message::Vote(VoteRequest::new(Vote::new(4, 2), None)),
+        Message::VoteResponse(VoteResponse { vote: vote::undecided(0), vote_granted: true, last_log_id: prev_log_id }),
         Message::Append(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit: prev_log_id }),
-        Message::AppendResponse(AppendEntriesResponse::Success),
-        Message::AppendResponse(AppendEntriesResponse::PartialSuccess(None)),
-        Message::AppendResponse(AppendEntriesResponse::Conflict),
-        Message::AppendResponse(AppendEntriesResponse::HigherVote(vote)),
+        Message::AppendResponse(AppendResponse::Success),
+        Message::AppendResponse(AppendResponse::Conflict),
+        Message::AppendResponse(AppendResponse::HigherVote(vote)),
         Message::Snapshot { vote, mark, at: 17, bytes: Bytes::from_static(b"abc"), done: true },
         Message::SnapshotResponse { vote, received: 20 },
         Message::EndQuorumEpoch { term: 3 },
@@ -55,7 +54,7 @@ fn all() -> Vec<Message> {
 }
 
 /// The kind and the body of each message of [`all`], as released versions send them.
-const RELEASED: [&str; 20] = [
+const RELEASED: [&str; 19] = [
     "00 0000000000000004 01 0000000000000002 0000000000000005",
     "01 01",
     "02 0000000000000004 01 0000000000000002 00",
@@ -63,7 +62,6 @@ const RELEASED: [&str; 20] = [
     "04 0000000000000003 02 0000000000000001 01 0000000000000002 0000000000000005 01 0000000000000002 \
      0000000000000005 03 0000000000000003 0000000000000006 00 0000000000000003 0000000000000007 00",
     "05 00",
-    "05 01 00",
     "05 02",
     "05 03 0000000000000003 02 0000000000000001",
     "06 0000000000000003 02 0000000000000001 01 0000000000000002 0000000000000005 0000000000000009 00000002 00 \
