@@ -78,12 +78,18 @@ impl Journal {
     }
 
     fn open_rolling(dir: &Path, base: (Option<LogId>, OffsetAndEpoch), roll: u64) -> io::Result<Self> {
-        let (files, mut found) = Files::open(dir, roll)?;
+        let (mut files, mut found) = Files::open(dir, roll)?;
         let mut memory = Memory { base, ..Memory::default() };
         let first = base.0.map_or(0, |id| id.index + 1);
         for (expected, (index, entry)) in (first..).zip(found.split_off(&first)) {
             // Stop at a gap in the indexes: the entries after it were written before a snapshot was installed.
             if index != expected {
+                break;
+            }
+            // A node can crash after it has stored a leader's snapshot, which is then the base, and before it has
+            // removed the entries that conflict with it. An entry of an earlier term cannot follow the base in any log.
+            if base.0.is_some_and(|base| entry::term(&entry.log_id) < entry::term(&base)) {
+                files.truncate(index)?;
                 break;
             }
             memory.insert(entry);

@@ -128,3 +128,16 @@ fn an_entry_whose_sync_has_failed_is_on_disk_once_the_journal_is_opened_again() 
     machine.power_off();
     assert_eq!(entries(), [log_id(1, 0), log_id(1, 1)]);
 }
+
+#[test]
+fn entries_that_a_received_snapshot_has_replaced_are_removed_for_good() {
+    let dir = tempfile::tempdir().unwrap();
+    let open = |base| Journal::open(dir.path(), (base, OffsetAndEpoch::default())).unwrap();
+    let blank = |term, index| Entry { log_id: log_id(term, index), payload: EntryPayload::Blank };
+    open(None).append(vec![blank(3, 0), blank(3, 1), blank(3, 2), blank(6, 3)]).unwrap();
+
+    let snapshot = Some(log_id(5, 1));
+    assert_eq!(open(snapshot).last(), snapshot);
+    open(snapshot).append(vec![blank(5, 2)]).unwrap();
+    assert_eq!(open(snapshot).last(), Some(log_id(5, 2)), "the entry of term 6 should not return");
+}
