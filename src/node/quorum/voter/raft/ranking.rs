@@ -13,9 +13,6 @@
 //! - Voter 2 reads the offset 100 from the id that node 3 sends, and [refuses](compare) to vote for it.
 //! - Node 3 cannot read an offset from a real id. So voter 2 [presents](last_entry_for) its log to node 3 as the
 //!   synthetic entry for offset 120.
-//!
-//! On the wire, node 3 sends its id with a [`lowered`] term, here 4, and the voter [restores](restore_term) the term.
-//! Voters of Ottla 0.6.0 send and expect that form.
 
 use std::cmp::Ordering;
 
@@ -52,10 +49,10 @@ pub(super) async fn last_entry_for(
     peers: &Peers,
 ) -> Option<LogId> {
     if !peers.contact(voter, |contact| contact.has_restarted_journal()) {
-        return own.map(lowered);
+        return own;
     }
     // Ask again, because the voter may have received a leader's entries since the latest probe.
-    let Ok(Some(theirs)) = peers.end_of_restarted_journal(voter).await else { return own.map(lowered) };
+    let Ok(Some(theirs)) = peers.end_of_restarted_journal(voter).await else { return own };
     match own.and_then(|id| journal.position_of(id)) {
         Some(position) if position.epoch == theirs.epoch && position.end > theirs.end => {
             own.max(synthetic_log_id(position))
@@ -64,17 +61,9 @@ pub(super) async fn last_entry_for(
     }
 }
 
-/// Lowers the term in the id of a synthetic entry (the placeholder for a whole log) by one.
-/// Returns the id of a real entry unchanged.
-fn lowered(id: LogId) -> LogId {
-    match (synthetic_position(id), term(&id).checked_sub(1)) {
-        (Some(_), Some(lower_term)) => log_id(lower_term, id.index),
-        _ => id,
-    }
-}
-
-/// Undoes [`lowered`] in a candidate's request. A lowered id is easy to recognise: the epoch in the high bits of its
-/// index is one above its term, which is true of no other id.
+/// Restores the id in the request of a candidate that runs Ottla 0.7.0, which lowers the term of a synthetic id by one.
+/// Such an id is easy to recognise: the epoch in the high bits of its index is one above its term, which is true of no
+/// other id.
 pub(super) fn restore_term(request: &mut Message) {
     let id = match request {
         Message::PreVote { last, .. } => last.as_mut(),
@@ -100,14 +89,6 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_that_compares_only_ids_prefers_its_real_entries_of_the_same_term() {
-        let sent = lowered(synthetic(5, 100));
-        assert!(sent < log_id(5, 1));
-        assert!(sent > log_id(4, synthetic(3, 100).index + 1_000));
-        assert!(sent > synthetic(4, 200));
-    }
-
-    #[test]
     fn a_real_entry_may_be_newer_than_a_synthetic_one_of_its_term() {
         let (real, restarted) = (Some(log_id(5, 40)), Some(synthetic(5, 100)));
         assert!(may_be_newer(real, restarted) && may_be_newer(restarted, real));
@@ -116,14 +97,17 @@ mod tests {
     }
 
     #[test]
-    fn a_current_voter_reads_the_id_that_the_candidate_has() {
+    fn only_a_lowered_term_is_restored() {
+        let read = |sent| {
+            let mut request = Message::PreVote { term: 7, last: Some(sent) };
+            restore_term(&mut request);
+            let Message::PreVote { last, .. } = request else { panic!("{request:?} should stay a pre-vote") };
+            last
+        };
         let after_takeover = log_id(6, synthetic(5, 100).index + 1);
+        assert_eq!(read(log_id(4, synthetic(5, 100).index)), Some(synthetic(5, 100)));
         for id in [synthetic(1, 1), synthetic(5, 100), log_id(0, 0), log_id(5, 40), after_takeover] {
-            for sent in [id, lowered(id)] {
-                let mut request = Message::PreVote { term: 7, last: Some(sent) };
-                restore_term(&mut request);
-                assert!(matches!(request, Message::PreVote { last: Some(read), .. } if read == id), "{id:?}");
-            }
+            assert_eq!(read(id), Some(id));
         }
     }
 }
