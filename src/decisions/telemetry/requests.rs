@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::{Histogram, Summary};
 
@@ -95,10 +95,15 @@ impl RequestMetrics {
             }
             summary
         };
-        // Release the lock after each API, so that a request does not have to wait until all APIs are summarized.
-        (0..Self::SLOTS)
-            .filter_map(|slot| Some((slot, self.histograms.lock().get_mut(&slot)?.each_mut().map(summarize))))
-            .collect()
+        let mut summaries = Vec::new();
+        let mut histograms = self.histograms.lock();
+        for slot in 0..Self::SLOTS {
+            let Some(of_api) = histograms.get_mut(&slot) else { continue };
+            summaries.push((slot, of_api.each_mut().map(summarize)));
+            // Hand the lock over, so that a request does not have to wait until all APIs are summarized.
+            MutexGuard::bump(&mut histograms);
+        }
+        summaries
     }
 
     /// Moves buffered samples to the histograms.

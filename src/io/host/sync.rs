@@ -16,6 +16,9 @@ use crate::simulation;
 use crate::task::may_block;
 
 /// A mutual exclusion lock.
+///
+/// It is not fair: a thread that unlocks and locks again at once is nearly always quicker than a waiting thread, which
+/// has to wake up first. So a loop that wants to let others in between its steps must call [`MutexGuard::unlock_fair`].
 #[derive(Debug, Default)]
 pub struct Mutex<T>(parking_lot::Mutex<T>);
 

@@ -316,14 +316,22 @@ impl<M: CoordinatorShard> Coordinator<M> {
         let is_cheap = |event: &M::Event| !M::is_heavy(core.shard.machine(), core.shard.latest(), event);
         let Some(Job::Event(event, token)) = self.backlog.next_event_if(is_cheap) else { return false };
         self.handle_queued(&mut core, event, token, Some(turn));
+        MutexGuard::unlock_fair(core);
         true
     }
 
     /// Processes queued events one by one. Blocks.
+    ///
+    /// Every loop over decisions hands the lock over after each of them. Otherwise the timer, which sends the replies
+    /// whose records have been committed, would wait until the loop has run out of work.
     fn run_backlog(self: &Arc<Self>) {
         while let Some(job) = self.backlog.next() {
             match job {
-                Job::Event(event, token) => self.handle_queued(&mut self.core.lock(), event, token, None),
+                Job::Event(event, token) => {
+                    let mut core = self.core.lock();
+                    self.handle_queued(&mut core, event, token, None);
+                    MutexGuard::unlock_fair(core);
+                }
                 Job::Deadlines(until) => self.process_queued_deadlines(until),
             }
         }
@@ -509,6 +517,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
                 return self.enqueue(Job::Deadlines(now));
             }
             self.handle_event(&mut core, M::tick_event(), None);
+            MutexGuard::unlock_fair(core);
         }
     }
 
@@ -523,6 +532,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
                 return self.wakeup.notify_one();
             }
             self.handle_event(&mut core, M::tick_event(), None);
+            MutexGuard::unlock_fair(core);
         }
     }
 

@@ -12,6 +12,7 @@
 use std::io;
 use std::sync::atomic::Ordering::SeqCst;
 
+use host::sync::MutexGuard;
 use model::Offset;
 
 use super::error::unless_corrupt;
@@ -64,6 +65,8 @@ impl Segment {
             let step = inherited.start..inherited.end.min(inherited.start + STEP_BYTES);
             self.files.unless_deleted(LOG, |path| unless_gone(host::fs::rewrite_lost_pages(path, step.clone())))?;
             inherited.start = step.end;
+            // Hand the lock to a truncation that is waiting for it.
+            MutexGuard::unlock_fair(inherited);
         }
     }
 }
