@@ -105,8 +105,7 @@ pub async fn read(visit: &mut Visit<'_>, owner: &Owner<'_>) -> Result<Vec<Compar
         unlisted.extend(config::keys(Scope::Broker));
         unlisted.retain(|key| key.update == Update::ClusterWide);
     }
-    // The controllers set `MIN_FREE_CONFIRMED` by themselves.
-    unlisted.retain(|key| !key.internal && key.name != config::MIN_FREE_CONFIRMED);
+    unlisted.retain(|key| !key.internal && config::state_keys::find(key.name).is_none());
     unlisted.retain(|key| !configs.iter().any(|config| config.key == key.name));
     for key in unlisted {
         let default = key.default_value().map(|value| value.to_string());

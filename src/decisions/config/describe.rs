@@ -11,8 +11,7 @@ use crate::layers::{Resolved, Settings};
 use crate::synonyms::{broker_synonyms, group_synonym, topic_synonyms};
 use crate::table::kafka_broker_key;
 use crate::topic::resolve_topic;
-use crate::topic_rule::RULE_PREFIX;
-use crate::{ConfigError, ConfigType, Key, NodeConfig, Scope, dynamic_only, key, keys, valid_overrides};
+use crate::{ConfigError, ConfigType, Key, NodeConfig, Scope, dynamic_only, key, keys, state_keys, valid_overrides};
 
 /// The source of a value, with its number on the wire (`DescribeConfigsResponse.ConfigSource`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -361,10 +360,10 @@ fn broker_config_type(name: &str) -> Option<ConfigType> {
 
 /// Returns true if the value of a broker config must be hidden, because it is a password or its key is unknown.
 pub fn is_secret_broker_config(name: &str) -> bool {
-    !name.starts_with(RULE_PREFIX)
-        && !name.starts_with(crate::APPLIED_PREFIX)
-        && !name.starts_with(automatic::PREFIX)
-        && broker_config_type(name).is_none_or(|kind| kind == ConfigType::Password)
+    match state_keys::find(name) {
+        Some(row) => row.secret,
+        None => broker_config_type(name).is_none_or(|kind| kind == ConfigType::Password),
+    }
 }
 
 /// Describes one broker config. If `all` is true, lists the synonyms from every source; otherwise only the cluster-wide

@@ -9,8 +9,7 @@ use model::java_trim;
 use crate::effect::why_ignored;
 use crate::layers::DYNAMIC_SECURITY;
 use crate::synonyms::listener_key;
-use crate::topic_rule::RULE_PREFIX;
-use crate::{Key, NodeConfig, Scope, Settings};
+use crate::{Key, NodeConfig, Scope, Settings, state_keys};
 
 const CLIENT_AUTH: &str = "ssl.client.auth";
 
@@ -54,16 +53,9 @@ pub(crate) fn why_withheld(file: &Settings, name: &str, value: &str) -> Option<&
     (strictness(value) < strictness(least)).then_some("it asks less of clients than the node's configuration file")
 }
 
-/// The prefix of the hidden broker defaults that belong to `OTTLA_APPLY`. Besides [`APPLIED_INCOMPLETE`], a cluster may
-/// have the history that Ottla 0.6.0 keeps there. That history must stay as it is, because nodes of 0.6.0 read it.
-pub const APPLIED_PREFIX: &str = "ottla.applied.";
-/// Exists while a new cluster gets the whole file of `OTTLA_APPLY`, so that the next start can complete an application
-/// that was interrupted. The value is the time of the latest attempt.
-pub const APPLIED_INCOMPLETE: &str = "ottla.applied.incomplete";
-
 /// Warns of a dynamic broker config named `ottla.*` that is accepted, but has no effect.
 pub fn own_key_warning(name: &str) -> Option<String> {
-    let is_state = [RULE_PREFIX, APPLIED_PREFIX].iter().any(|prefix| name.starts_with(prefix));
+    let is_state = state_keys::find(name).is_some();
     if !name.starts_with("ottla.") || is_state || crate::key(Scope::Broker, name).is_some() {
         return None;
     }

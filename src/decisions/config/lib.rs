@@ -12,6 +12,7 @@
 //! - [`TopicConfig::new`] returns the effective configuration of a topic.
 //! - A [`Describer`] returns the content of DescribeConfigs responses. The `validate_*` functions accept or reject
 //!   changes of dynamic configs.
+//! - [`state_keys`] lists the keys that hold Ottla's own state instead of a setting.
 
 mod address;
 pub mod automatic;
@@ -37,6 +38,7 @@ mod restrictions;
 mod rules;
 mod sections;
 mod spelling;
+pub mod state_keys;
 mod synonyms;
 mod table;
 mod topic;
@@ -51,8 +53,7 @@ pub use describe::{
     is_secret_broker_config,
 };
 pub use dynamic::{
-    APPLIED_INCOMPLETE, APPLIED_PREFIX, Login, MIN_FREE, MIN_FREE_CONFIRMED, decides_logins, is_dormant_in_kafka,
-    own_key_warning, read_only_login,
+    Login, MIN_FREE, MIN_FREE_CONFIRMED, decides_logins, is_dormant_in_kafka, own_key_warning, read_only_login,
 };
 pub use effect::{Effect, without_effect};
 pub use error::{AlterConfigError, ConfigError};
@@ -78,6 +79,7 @@ pub use sections::{
     StreamsGroupsConfig, TopicValues, TopicsConfig, TransactionsConfig,
 };
 pub use spelling::kafka_spelling;
+pub use state_keys::APPLIED_INCOMPLETE;
 pub use synonyms::{group_synonym, topic_synonyms};
 pub use table::{dynamic_only, is_own_topic_key, key, keys, own_keys};
 pub use topic::TopicConfig;

@@ -4,10 +4,10 @@ mod request;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use config::state_keys::{self, Protection};
 use config::{Scope, automatic};
 use metadata::records::ConfigRecord;
 use metadata::{ConfigResource, Image, MetadataVersion, ResourceType};
-use mirroring::is_state_key;
 use model::{ErrorCode, NodeId, TopicName};
 use sorting::Collect as _;
 
@@ -71,8 +71,10 @@ impl Controller {
                 .and_then(|()| parse(resource, &sets))
                 .and_then(|changes| check_broker_name(resource).map(|()| changes))
                 .and_then(|mut changes| {
-                    for (key, _) in image.config(resource).into_iter().flatten().filter(|(key, _)| !is_shielded(key)) {
-                        changes.entry(key).or_insert(ConfigOperation::Delete);
+                    for (key, _) in image.config(resource).into_iter().flatten() {
+                        if state_keys::protection(key) == Protection::Open {
+                            changes.entry(key).or_insert(ConfigOperation::Delete);
+                        }
                     }
                     if repeats_cluster_minimum(image, resource, &changes) {
                         changes.remove(MIN_ISR);
@@ -96,9 +98,6 @@ impl Controller {
         changes: &BTreeMap<&str, ConfigOperation<'_>>,
         is_new: bool,
     ) -> Result<Vec<ConfigRecord>, ApiError> {
-        if let Some(key) = changes.keys().find(|key| is_state_key(key)) {
-            return Err(ApiError::new(ErrorCode::InvalidConfig, format!("Only `ottla mirror` changes {key}.")));
-        }
         let current = to_settings(image.config(resource));
         let mut wanted = current.clone();
         // Ignore stored keys that this version of Ottla does not support (`SupportedConfigChecker`). Otherwise one such
@@ -109,12 +108,12 @@ impl Controller {
         }
         let mut records = Vec::new();
         for (key, change) in changes {
-            if key.starts_with(automatic::PREFIX) {
-                // Ignore a deletion. Apache Kafka's brokers list these keys, so a tool that syncs configs may send one.
-                if matches!(change, ConfigOperation::Delete) {
-                    continue;
-                }
-                return Err(ApiError::new(ErrorCode::InvalidConfig, format!("Only the controller sets {key}.")));
+            let refuse = |message: String| Err(ApiError::new(ErrorCode::InvalidConfig, message));
+            match state_keys::protection(key) {
+                Protection::Open | Protection::ByName => {}
+                Protection::Controller if matches!(change, ConfigOperation::Delete) => continue,
+                Protection::Controller => return refuse(format!("Only the controller sets {key}.")),
+                Protection::Mirror => return refuse(format!("Only `ottla mirror` changes {key}.")),
             }
             let old = current.get(*key);
             let new = apply_operation(resource, key, old, *change)?;
@@ -255,11 +254,6 @@ fn repeats_cluster_minimum(
     let Some(ConfigOperation::Set(value)) = changes.get(MIN_ISR) else { return false };
     let is_cluster = resource.kind == ResourceType::BROKER && resource.name.is_empty();
     is_cluster && cluster_default(image, MIN_ISR) == Some(value.trim())
-}
-
-/// Returns true for a config that stays even if an AlterConfigs request omits it.
-fn is_shielded(key: &str) -> bool {
-    is_state_key(key) || key.starts_with(config::APPLIED_PREFIX) || key.starts_with(config::topic_rule::RULE_PREFIX)
 }
 
 /// Applies one resource's config changes to `draft`, so that the next resource of the same request is checked against

@@ -29,4 +29,5 @@ mod scram;
 mod sessions;
 mod silence;
 mod small_cluster;
+mod state_keys;
 mod topics;

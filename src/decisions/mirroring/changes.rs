@@ -123,6 +123,5 @@ pub struct TopicCopy {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<String>,
     /// The durability of the source's topic, to be stored in the copy's tag.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub source_durability: Option<Durability>,
+    pub source_durability: Durability,
 }

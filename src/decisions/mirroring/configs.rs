@@ -5,7 +5,7 @@ mod tiers;
 
 use std::collections::BTreeMap;
 
-use config::{NodeConfig, Scope, Settings};
+use config::{NodeConfig, Scope, Settings, state_keys};
 use model::InternalTopic;
 use sorting::Collect as _;
 
@@ -56,6 +56,7 @@ pub fn config_changes(
     for key in config::keys(Scope::Topic) {
         let is_among = |starts: &[&str]| starts.iter().any(|start| key.name.starts_with(start));
         if is_among(&LOCAL)
+            || !state_keys::is_mirrored(key.name)
             || (is_among(&TIERS) && (current.is_some() || !node.logs.remote_storage_enable))
             || (config::is_own_topic_key(key.name) && node.registry.is_none())
         {
@@ -123,5 +124,13 @@ pub(crate) mod tests {
             format!("{:?}", config_changes(&node, &defaults, "t", &source, Some(&current))),
             r#"{"compression.type": Some("lz4"), "retention.ms": Some("-1"), "segment.ms": None}"#
         );
+    }
+
+    #[test]
+    fn a_copy_keeps_its_own_state_and_does_not_take_that_of_a_source_that_is_a_copy_too() {
+        let node = NodeConfig::from_settings(config::preset::single_node()).unwrap();
+        let source = source("ottla.mirror=theirs ottla.mirror.starts.0=theirs", "");
+        let current = pairs("ottla.mirror=ours ottla.mirror.starts.skipped.0=ours");
+        assert_eq!(config_changes(&node, &Settings::new(), "t", &source, Some(&current)), BTreeMap::new());
     }
 }

@@ -148,7 +148,7 @@ impl Filter {
 
 impl Definition {
     /// The prefix of the config key. The mirror's name follows it.
-    pub const PREFIX: &str = "ottla.mirrors.";
+    pub const PREFIX: &str = config::state_keys::MIRROR_DEFINITIONS;
 
     /// Returns the config resource in which mirrors are stored: the defaults for all brokers.
     pub fn resource() -> ConfigResource {

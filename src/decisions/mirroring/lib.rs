@@ -50,8 +50,3 @@ pub use write_pauses::{FirstRecord, WritePauses, sampled_ages_ms};
 
 /// The `client.id` of a mirror at its own cluster, and by default at its source.
 pub const CLIENT_ID: &str = "ottla-mirror";
-
-/// Returns true for a config that holds the state of a mirror.
-pub fn is_state_key(key: &str) -> bool {
-    key == Tag::KEY || key.starts_with(marks::PREFIX) || key.starts_with(Definition::PREFIX)
-}

@@ -6,9 +6,9 @@ use metadata::{ConfigResource, Image};
 use model::{Offset, TopicName, TopicPartition};
 use sorting::Collect as _;
 
-/// The prefix of the config keys for all kinds of marks. Earlier releases protect and remove only the configs with this
-/// prefix, so every kind must use it.
-pub(crate) const PREFIX: &str = "ottla.mirror.starts.";
+/// The prefix of the config keys for all kinds of marks. Every release protects and removes the configs with this
+/// prefix, even those of a kind that it does not know. So every kind must use it.
+const PREFIX: &str = config::state_keys::MIRROR_MARKS;
 /// One config holds the marks of this many partitions, as a JSON object.
 const PER_KEY: i32 = 100;
 

@@ -62,14 +62,14 @@ pub struct Tag<'a> {
     /// True if the source's topic was seen to be both compacted and another mirror's copy. Any gap in its offsets may
     /// then hide a tombstone that the other mirror has missed.
     pub is_second_hand: bool,
-    /// The durability of the source's topic, when its configs were last read. An earlier release drops it whenever it
-    /// changes the tag.
+    /// The durability of the source's topic, when its configs were last read. `None` in a tag that Ottla 0.6.0 or
+    /// earlier has stored.
     pub source_durability: Option<Durability>,
 }
 
 impl<'a> Tag<'a> {
     /// The name of the topic config.
-    pub const KEY: &'static str = "ottla.mirror";
+    pub const KEY: &'static str = config::state_keys::MIRROR_TAG;
 
     /// Returns the tag of a topic. An unknown state, written by a later release, counts as paused.
     pub fn of(image: &'a Image, topic: &str) -> Option<Self> {

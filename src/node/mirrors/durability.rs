@@ -47,12 +47,12 @@ fn refusal(topics: &[&str], reason: &str) -> ClientError {
 }
 
 impl Mirror {
-    /// Has the controller store each durability that differs from the one in the copy's tag. A controller of an earlier
-    /// release ignores the request, so the caller must not wait for its effect.
+    /// Has the controller store each durability that differs from the one in the copy's tag.
     pub(crate) async fn store_durabilities(&self, mut copies: Vec<TopicCopy>) -> Result<()> {
         let published = self.all.metadata.published();
         copies.retain(|copy| {
-            Tag::of(&published.image, &copy.name).is_some_and(|tag| tag.source_durability != copy.source_durability)
+            let tag = Tag::of(&published.image, &copy.name);
+            tag.is_some_and(|tag| tag.source_durability != Some(copy.source_durability))
         });
         for chunk in copies.chunks(CHUNK) {
             self.all.change(Change::Copy { mirror: self.name.clone(), topics: chunk.to_vec() }).await?;
@@ -69,7 +69,7 @@ impl Mirror {
         let mut first_reason = None;
         for copy in &survey.durabilities {
             let Some(topic) = published.image.topic(&copy.name) else { continue };
-            let Some(source) = copy.source_durability else { continue };
+            let source = copy.source_durability;
             let stricter = StricterConfigs::of(&published.image, &node, topic, source);
             if let Some(reason) = stricter.lack_of_replicas {
                 refused.push(copy.name.as_str());

@@ -200,7 +200,7 @@ impl Mirror {
             horizon_ms: now_ms - kept_ms.and_then(|ms| ms.parse().ok()).unwrap_or(0),
             configs: config_changes(&node, defaults, &name, configs, current.as_ref()),
             replaces: None,
-            source_durability: Some(Durability::new(at_source, configs)),
+            source_durability: Durability::new(at_source, configs),
         }
     }
 

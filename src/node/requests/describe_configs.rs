@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use config::{DescribedConfig, Describer, NodeConfig, Resource, Settings};
+use config::{DescribedConfig, Describer, NodeConfig, Resource, Settings, state_keys};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
@@ -118,14 +118,8 @@ impl<'a> Results<'a> {
             return Ok(Described { configs, reusable_for: Some(overrides) });
         }
 
-        // `ottla apply` and the controller store their own state in configs with these prefixes. List those only if
-        // they are requested by name. They mean nothing to a reader, and other tools that saw them would delete them as
-        // unwanted configs.
-        let prefixes = [config::APPLIED_PREFIX, config::automatic::PREFIX];
-        let is_requested = |key: &str| match keys.is_empty() {
-            true => !prefixes.iter().any(|prefix| key.starts_with(prefix)),
-            false => keys.contains(key),
-        };
+        // Ottla's own state means nothing to a reader, and a tool that saw it would try to delete it as unwanted.
+        let is_requested = |key: &str| if keys.is_empty() { !state_keys::is_hidden(key) } else { keys.contains(key) };
         let mut configs = self.configs_of(kind, name, &overrides, &is_requested)?;
         configs.extend(extra.filter(|config| is_requested(&config.name)));
         let configs = configs.into_iter().map(|config| to_response(config, self.request)).collect();
@@ -279,5 +273,36 @@ mod tests {
             }
         }
         assert_eq!(results.reusable.len(), 3);
+    }
+
+    #[test]
+    fn hidden_state_is_described_only_by_name() {
+        // Each key has whether it is listed, and the value that a request by name gets.
+        let keys = [
+            ("ottla.rule.r", true, Some("1")),
+            ("ottla.applied.incomplete", false, Some("1")),
+            ("ottla.automatic.min.insync.replicas", false, Some("1")),
+            ("ottla.disk.min.free.bytes.confirmed", true, Some("1")),
+            ("ottla.mirrors.m", false, None),
+        ];
+        let stored = Settings::from(keys.map(|(key, ..)| (key.to_owned(), "1".to_owned())));
+        let node = NodeConfig::from_settings(config::preset::single_node()).unwrap();
+        let (node, _) = node.with_dynamic(&stored, &Settings::new()).unwrap();
+        let image = Image::default();
+        let request = DescribeConfigsRequest::default();
+        let describe = |broker: &str, key: Option<&str>| {
+            let resource = DescribeConfigsResource::default()
+                .with_resource_type(ResourceType::BROKER.0)
+                .with_resource_name(text(broker))
+                .with_configuration_keys(key.map(|key| vec![text(key)]));
+            Results::new(&image, &node, |_, _| None, &request).describe(&resource).ok().unwrap().configs
+        };
+        for (key, is_listed, value) in keys {
+            for broker in ["", &node.node_id.to_string()] {
+                let listed = describe(broker, None);
+                assert_eq!(listed.iter().any(|config| &*config.name == key), is_listed, "{key} of broker {broker:?}");
+            }
+            assert_eq!(describe("", Some(key))[0].value.as_deref(), value, "{key}");
+        }
     }
 }

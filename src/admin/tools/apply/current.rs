@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::cluster::Cluster;
-use config::automatic::{self, MIN_ISR, MIN_ISR_MARK};
-use config::topic_rule::RULE_PREFIX;
+use config::automatic::{MIN_ISR, MIN_ISR_MARK};
+use config::state_keys;
 use model::ErrorCode;
 
 use super::keys;
@@ -54,11 +54,7 @@ pub async fn configs(
     for (resource, result) in resources.into_iter().zip(described) {
         let mut own = OwnConfigs::new();
         for config in result.map_err(|error| error.context(format!("the configuration of {resource}")))? {
-            let is_state = [RULE_PREFIX, config::APPLIED_PREFIX, config::MIN_FREE_CONFIRMED, automatic::PREFIX]
-                .iter()
-                .any(|it| config.name.starts_with(it));
-            let is_config = !is_state && !mirroring::is_state_key(&config.name);
-            if is_config && configs::is_set_on(&resource, &config) {
+            if state_keys::is_exported(&config.name) && configs::is_set_on(&resource, &config) {
                 let is_secret = config.is_sensitive || keys::is_secret(&resource, &config.name);
                 own.insert(config.name.to_string(), config.value.filter(|_| !is_secret).map(|value| value.to_string()));
             }

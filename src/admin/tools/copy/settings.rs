@@ -1,6 +1,7 @@
 //! Decides which replicas and configs a new target gets.
 
 use config::automatic::MIN_ISR;
+use config::state_keys;
 
 use super::manifest::Outline;
 use crate::configs::Configs;
@@ -73,7 +74,7 @@ pub fn fit(source: &Outline, site: &Site, replicas: Option<i16>, overrides: &[(S
         }
     }
     for (key, value) in &source.configs {
-        if key == MIN_ISR || mirroring::is_state_key(key) || LOCAL.iter().any(|prefix| key.starts_with(prefix)) {
+        if key == MIN_ISR || !state_keys::is_mirrored(key) || LOCAL.iter().any(|prefix| key.starts_with(prefix)) {
             continue;
         }
         let is_listed = site.defaults.is_empty() || site.defaults.contains_key(key);

@@ -6,5 +6,6 @@ mod lint;
 mod node;
 mod properties;
 mod remote;
+mod state_keys;
 mod table;
 mod values;

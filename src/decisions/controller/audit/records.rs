@@ -114,11 +114,6 @@ impl Changes<'_> {
             return;
         }
         let key = &record.name;
-        if key.starts_with(config::APPLIED_PREFIX) {
-            return self.compare(audited_name(&resource), |image| {
-                Some(format!("{key}=({} bytes)", image.config(&resource)?.get(key)?.len()))
-            });
-        }
         let is_secret = resource.kind == ResourceType::BROKER && config::is_secret_broker_config(key);
         self.compare(audited_name(&resource), |image| {
             let value = match image.config(&resource).and_then(|configs| configs.get(key)) {

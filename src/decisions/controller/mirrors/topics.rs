@@ -1,7 +1,7 @@
 //! Creates and changes the topics of a mirror. The same checks apply as for topics that clients create or change.
 
 use metadata::{ConfigResource, Image, Record};
-use mirroring::{Changed, DELETE_RETENTION, Definition, Refusal, State, Tag, TopicCopy, chosen_config, is_state_key};
+use mirroring::{Changed, DELETE_RETENTION, Definition, Refusal, State, Tag, TopicCopy, chosen_config};
 use model::{Timestamp, TopicId};
 use sorting::Collect as _;
 
@@ -78,7 +78,7 @@ impl Controller {
         };
         let mut new = topic.clone();
         for (key, value) in image.config(&ConfigResource::topic(&topic.name)).into_iter().flatten() {
-            if !is_state_key(key) && !is_automatic_topic_config(key, value) {
+            if config::state_keys::is_mirrored(key) && !is_automatic_topic_config(key, value) {
                 new.configs.entry(key.clone()).or_insert_with(|| Some(value.clone()));
             }
         }
@@ -180,10 +180,7 @@ fn changed_tag<'a>(mut tag: Tag<'a>, topic: &TopicCopy) -> Tag<'a> {
     if topic.configs.contains_key(DELETE_RETENTION) {
         tag.horizon = tag.horizon.max(Timestamp(topic.horizon_ms));
     }
-    // A broker of an earlier release sends no durability.
-    if topic.source_durability.is_some() {
-        tag.source_durability = topic.source_durability;
-    }
+    tag.source_durability = Some(topic.source_durability);
     tag
 }
 
@@ -197,6 +194,6 @@ fn new_tag<'a>(mirror: &'a str, state: State, topic: &TopicCopy) -> Tag<'a> {
         may_lack_deletes: false,
         is_orphan: false,
         is_second_hand: false,
-        source_durability: topic.source_durability,
+        source_durability: Some(topic.source_durability),
     }
 }

@@ -2,12 +2,16 @@
 
 use metadata::ConfigResource;
 use metadata::records::BrokerFeature;
-use mirroring::{Change, ComparedReplica, Definition, Leadership, Mark, Settings, State, Tag, TopicCopy, skipped_to};
+use mirroring::{
+    Change, ComparedReplica, Definition, Durability, Leadership, Mark, Settings, State, Tag, TopicCopy, skipped_to,
+};
 use model::{LogSummary, NodeId, Offset, TopicPartition};
 
 use super::kit::*;
 use super::recovery::{report_log, restart};
 use crate::*;
+
+const DURABILITY: Durability = Durability { replicas: 1, min_isr: 1, flush_messages: i64::MAX };
 
 fn change(script: &mut Script, change: Change) {
     let epoch = heartbeat(script, 1).epoch;
@@ -49,7 +53,7 @@ fn define_and_copy(script: &mut Script, replication_factor: i16) {
         horizon_ms: 0,
         configs,
         replaces: None,
-        source_durability: None,
+        source_durability: DURABILITY,
     }];
     change(script, Change::Copy { mirror: mirror(), topics });
 }
@@ -319,7 +323,7 @@ fn an_orphan_fits_no_topic_until_it_is_refilled_once() {
         horizon_ms: 0,
         configs: [].into(),
         replaces: Some(id(1).to_string()),
-        source_durability: None,
+        source_durability: DURABILITY,
     };
     for new_id in [id(2), id(3)] {
         let epoch = heartbeat(script, 1).epoch;

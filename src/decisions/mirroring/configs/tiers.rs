@@ -5,10 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use config::{NodeConfig, Settings, validate_topic_configs};
+use config::{NodeConfig, Settings, state_keys, validate_topic_configs};
 
 use super::SourceConfigs;
-use crate::is_state_key;
 
 const ENABLE: &str = "remote.storage.enable";
 const UPLOADS_DISABLED: &str = "remote.log.copy.disable";
@@ -47,7 +46,7 @@ pub(super) fn add_changes(
         return;
     }
     let mut wanted = current.clone();
-    wanted.retain(|key, _| !is_state_key(key));
+    wanted.retain(|key, _| state_keys::find(key).is_none());
     for (key, value) in &*changes {
         set(&mut wanted, key, value.as_deref());
     }
