@@ -54,7 +54,7 @@ pub struct DrainedPartitions {
 #[derive(Default)]
 pub(crate) struct Handovers {
     announcements: BTreeMap<Key, Announcement>,
-    /// The brokers whose heartbeats have a [`DrainedPartitions`]. Those of Apache Kafka and of Ottla 0.6.0 have none.
+    /// The brokers whose heartbeats have a [`DrainedPartitions`]. Those of Apache Kafka have none.
     reporters: BTreeMap<NodeId, BrokerEpoch>,
 }
 

@@ -133,7 +133,6 @@ pub fn wanted_replicas(config: &NodeConfig) -> Vec<WantedReplicas> {
     let wanted = |topic: InternalTopic| WantedReplicas {
         name: topic.name().to_owned(),
         replicas: definition(config, topic).1,
-        commits_meanwhile: true,
         ..Default::default()
     };
     topics.map(wanted).collect()

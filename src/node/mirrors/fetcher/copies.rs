@@ -13,8 +13,8 @@ use crate::Mirror;
 
 impl Mirror {
     /// Returns true if a copy has diverged from its source. A copy without records never counts as diverged, because it
-    /// has nothing to lose, and nothing that a comparison could find equal. Until the mark is stored, and if the
-    /// controller is too old to store it, the leader's memory takes its place.
+    /// has nothing to lose, and nothing that a comparison could find equal. Until the mark is stored, the leader's
+    /// memory takes its place.
     pub(crate) fn has_diverged(&self, partition: &Partition) -> bool {
         let log = partition.log();
         let has_records = log.start_offset() < log.end_offset();

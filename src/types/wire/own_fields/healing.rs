@@ -233,15 +233,12 @@ schema! {
         start: Offset, 0+;
     }
 
-    /// The replication factor of a topic.
+    /// The replication factor of a topic. Do not use the tag 0: brokers of Ottla 0.7.0 send an unused flag there.
     struct WantedReplicas {
         /// The name of the topic.
         name: String, 0+;
         /// The number of replicas.
         replicas: i16, 0+;
-        /// Says that the broker, as a leader, keeps committing records while the controller adds replicas. Brokers
-        /// always set it, because a controller of Ottla 0.6.0 otherwise adds none below `min.insync.replicas`.
-        commits_meanwhile: bool, 0+, tag 0;
     }
 }
 

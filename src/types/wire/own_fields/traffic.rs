@@ -30,7 +30,7 @@ schema! {
         topics: Vec<TopicRates>, 0+;
         /// The busiest producers.
         producers: Vec<ClientBytes>, 0+;
-        /// The busiest consumers. Ottla 0.5 does not report them.
+        /// The busiest consumers.
         consumers: Vec<ClientBytes>, 0+, tag 0;
     }
 
@@ -53,7 +53,7 @@ schema! {
         /// The rate of reads.
         bytes_out: i64, 0+;
         /// The part of `bytes_out` that goes to consumers which choose a replica by their rack, and are in this
-        /// broker's rack. Ottla 0.5 also counts such consumers of other racks.
+        /// broker's rack.
         bytes_out_by_rack: i64, 0+;
         /// The time over which the rates above are averaged.
         measured_ms: i64, 0+;

@@ -33,7 +33,7 @@ schema! {
         is_outage: bool, 0+;
         /// The time since the first failure.
         duration_ms: i64, 0+;
-        /// The kind of failure, as in the metrics, such as `disk_full`. Empty from Ottla 0.6.
+        /// The kind of failure, as in the metrics, such as `disk_full`.
         kind: String, 0+, tag 0;
         /// What it affects, such as a directory.
         subject: String, 0+, tag 1;
