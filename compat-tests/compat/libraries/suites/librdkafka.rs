@@ -21,11 +21,11 @@ use super::{CheckRun, Outcome, Phase, Suite, login_port, table};
 use crate::kit::cache::{cached, run};
 use crate::kit::{Layout, jars};
 
-/// The package has librdkafka 2.15.1 in `deps/librdkafka`.
-const PACKAGE: &str = "@confluentinc/kafka-javascript@1.10.1";
+/// The package has librdkafka 2.16.0 in `deps/librdkafka`.
+const PACKAGE: &str = "@confluentinc/kafka-javascript@1.11.1";
 /// Checksum of the package in the registry.
 const INTEGRITY: &str =
-    "sha512-KVePUBn21EqCVP9mfxzEuM3SYJHHEF7X+iiC2e43QQgDSyEaksInmCGooT3w5q+cNAdkSCrK71j0ICfqoSqZLw==";
+    "sha512-jx2428jbVRA4IbRdRyypyn85BLuRGE07FeCnhnGn4AlW/UM8RShCs8EtK9/nr3qbDhxv3g/5+5qgufH2ilQ0Hw==";
 
 /// Options for `./configure`. With these, the build needs only compilers, OpenSSL, curl, zlib and zstd. Some tests also
 /// need RapidJSON, and are skipped without it.
@@ -59,9 +59,10 @@ const REAUTHENTICATION_MS: &str = "3000";
 /// The configuration of a client for the listener of [`with_scram`].
 const SCRAM_CLIENT: &str = "sasl.mechanism=SCRAM-SHA-256\nsasl.username=alice\nsasl.password=secret\n";
 
-/// A patch (old text, new text) for the tests' error callback: non-fatal errors are logged and do not fail the test.
-const IGNORE_LOST_CONNECTIONS: (&str, &str) =
-    (r#"TEST_FAIL("%s rdkafka error: %s: %s","#, r#"TEST_SAY("%s rdkafka error: %s: %s\n","#);
+/// The line of `tests/test.c` that fails a test at an error that is not fatal, such as a lost connection.
+const FAIL_AT_ERROR: &str = r#"TEST_FAIL("%s rdkafka error: %s: %s","#;
+/// The code that is put before [`FAIL_AT_ERROR`]. While brokers are killed, such an error is only logged.
+const UNLESS_UNDER_KILLS: &str = r#"if (getenv("TEST_UNDER_KILLS")) TEST_SAY("rdkafka error: %s\n", reason); else "#;
 
 /// The JSON schema of librdkafka's statistics. One test expects it in `../src`, so it is kept after the build.
 const SCHEMA: &str = "src/statistics_schema.json";
@@ -195,7 +196,7 @@ impl Suite for Librdkafka {
             lines += SCRAM_CLIENT;
         }
         std::fs::write(&conf, format!("{lines}bootstrap.servers={address}\n"))?;
-        let program = if check_run.under_kills { program_for_kills()? } else { program()? };
+        let program = program()?;
         let tests = check_run.folder.join("tests");
         std::fs::create_dir_all(&tests)?;
         let program_dir = program.parent().context("the test program should have a parent folder")?;
@@ -216,6 +217,9 @@ impl Suite for Librdkafka {
             .env("KAFKA_PATH", scripts(&check_run.folder)?)
             .env("BROKERS", &address)
             .env_remove("CI");
+        if check_run.under_kills {
+            command.env("TEST_UNDER_KILLS", "1");
+        }
         let output = check_run.finish(command)?;
         // If the program crashed or was killed, it wrote no report, so return no outcomes.
         let states = if report.exists() { states(&report)? } else { BTreeMap::new() };
@@ -337,36 +341,23 @@ fn unpack(here: &Path, folder: &str) -> Result<()> {
 
 fn program() -> Result<PathBuf> {
     static BUILT: OnceLock<Result<PathBuf, String>> = OnceLock::new();
-    built(&BUILT, "suite-librdkafka", None)
-}
-
-/// Returns the test program for runs that kill brokers, patched to tolerate lost connections.
-fn program_for_kills() -> Result<PathBuf> {
-    static BUILT: OnceLock<Result<PathBuf, String>> = OnceLock::new();
-    built(&BUILT, "suite-librdkafka-kills", Some(IGNORE_LOST_CONNECTIONS))
-}
-
-fn built(once: &OnceLock<Result<PathBuf, String>>, name: &str, replacement: Option<(&str, &str)>) -> Result<PathBuf> {
-    match once.get_or_init(|| build(name, replacement).map_err(|error| format!("{error:#}"))) {
+    match BUILT.get_or_init(|| build().map_err(|error| format!("{error:#}"))) {
         Ok(program) => Ok(program.clone()),
         Err(error) => bail!("librdkafka's tests cannot be built: {error}"),
     }
 }
 
-/// Builds the test program into the cache. `replacement` is a patch (old text, new text) for `tests/test.c`.
-fn build(name: &str, replacement: Option<(&str, &str)>) -> Result<PathBuf> {
+/// Builds the test program into the cache.
+fn build() -> Result<PathBuf> {
     let configure = CONFIGURE.join(" ");
-    let inputs =
-        [("source", PACKAGE), ("configure-options", &*configure), ("change", replacement.map_or("", |it| it.1))];
-    let inputs = if replacement.is_some() { &inputs[..] } else { &inputs[..2] };
-    let dir = cached(name, inputs, |here| {
+    let inputs = [("source", PACKAGE), ("configure-options", &*configure), ("change", UNLESS_UNDER_KILLS)];
+    let dir = cached("suite-librdkafka", &inputs, |here| {
         unpack(here, "")?;
         let source = here.join("package/deps/librdkafka");
-        if let Some((from, to)) = replacement {
-            let (file, text) = (source.join("tests/test.c"), std::fs::read_to_string(source.join("tests/test.c"))?);
-            ensure!(text.contains(from), "tests/test.c no longer contains the text to patch");
-            std::fs::write(file, text.replace(from, to))?;
-        }
+        let file = source.join("tests/test.c");
+        let text = std::fs::read_to_string(&file)?;
+        ensure!(text.contains(FAIL_AT_ERROR), "tests/test.c no longer contains the text to patch");
+        std::fs::write(file, text.replace(FAIL_AT_ERROR, &format!("{UNLESS_UNDER_KILLS}{FAIL_AT_ERROR}")))?;
         let mut configure = Command::new("./configure");
         configure.args(CONFIGURE);
         run(configure, &source)?;
