@@ -1,6 +1,7 @@
 //! Builds the programs that the checks run, and finds them.
 
 use std::collections::BTreeSet;
+use std::io::{BufRead, BufReader, IsTerminal};
 use std::path::PathBuf;
 use std::process::Stdio;
 
@@ -41,9 +42,10 @@ impl Build {
         Self::default().and(&[&["--workspace", "--config", "profile.dev.incremental=false"], targets].concat())
     }
 
-    /// Builds the Rust tests of these packages, as `cargo test --package` does.
+    /// Builds the Rust tests of these packages, also those of the targets that say `test = false`.
     pub fn tests_of(packages: &BTreeSet<String>) -> Result<Self> {
-        let mut args = vec![if packages.contains("compat-tests") { "--all-targets" } else { "--tests" }];
+        let has_hidden_tests = packages.contains("compat-tests") || packages.contains("sim");
+        let mut args = vec![if has_hidden_tests { "--all-targets" } else { "--tests" }];
         for package in packages {
             args.extend(["--package", package]);
         }
@@ -59,24 +61,32 @@ impl Build {
     /// Runs `cargo build` with these arguments, and adds its results.
     pub fn and(mut self, args: &[&str]) -> Result<Self> {
         let mut cargo = shell::cargo(&["build", "--message-format", "json-render-diagnostics"])?;
-        if !std::io::IsTerminal::is_terminal(&std::io::stderr()) {
-            cargo.arg("--quiet");
-        }
-        let output = cargo.args(args).stderr(Stdio::inherit()).output()?;
-        ensure!(output.status.success(), "`cargo build {}` failed", args.join(" "));
-        for message in serde_json::Deserializer::from_slice(&output.stdout).into_iter::<Value>() {
-            let message = message?;
-            let Some(path) = message["executable"].as_str().map(PathBuf::from) else { continue };
-            if message["profile"]["test"] == true {
-                let manifest = PathBuf::from(message["manifest_path"].as_str().context("no manifest_path")?);
-                let crate_dir = manifest.parent().context("no folder")?.to_owned();
-                let crate_name = crate_dir.file_name().unwrap_or_default().to_string_lossy().into_owned();
-                self.test_binaries.push(TestBinary { crate_name, crate_dir, path });
-            } else {
-                self.programs.push((message["target"]["name"].as_str().unwrap_or_default().to_owned(), path));
-            }
-        }
+        let mut cargo = cargo.args(args).stdout(Stdio::piped()).spawn().context("cannot run cargo")?;
+        let messages = BufReader::new(cargo.stdout.take().context("cargo has no stdout")?);
+        let read = messages.lines().try_for_each(|line| self.add(&serde_json::from_str(&line?)?));
+        let status = cargo.wait()?;
+        read?;
+        ensure!(status.success(), "`cargo build {}` failed", args.join(" "));
         Ok(self)
+    }
+
+    /// Adds the program or test binary that a message of cargo names, if any.
+    fn add(&mut self, message: &Value) -> Result<()> {
+        let Some(path) = message["executable"].as_str().map(PathBuf::from) else { return Ok(()) };
+        if message["profile"]["test"] != true {
+            self.programs.push((message["target"]["name"].as_str().unwrap_or_default().to_owned(), path));
+            return Ok(());
+        }
+        let manifest = PathBuf::from(message["manifest_path"].as_str().context("no manifest_path")?);
+        let crate_dir = manifest.parent().context("no folder")?.to_owned();
+        let crate_name = crate_dir.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        // Cargo has a progress bar only on a terminal. Elsewhere it names each package once, and is then silent for the
+        // many minutes that the test binaries take.
+        if message["fresh"] == false && !std::io::stderr().is_terminal() {
+            eprintln!("{:>12} tests of {crate_name}", "Built");
+        }
+        self.test_binaries.push(TestBinary { crate_name, crate_dir, path });
+        Ok(())
     }
 
     /// Returns the path of a program.
