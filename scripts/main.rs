@@ -24,22 +24,25 @@ use checks::options::Suite;
 use checks::{Need, need};
 use clap::{Parser, ValueEnum};
 
-use crate::rust_tests::Form;
+use crate::rust_tests::{Form, Speed};
 
 /// The development commands of Ottla. OTTLA_SEED sets the seed of all random tests, and OTTLA_CACHE the folder for
 /// downloads (~/.cache/ottla).
 #[derive(Parser)]
 #[command(bin_name = "cargo x")]
 enum Command {
-    /// Runs the tests that need only Rust and a C compiler
+    /// Runs the quick tests, which need only Rust and a C compiler
     Test(all::Options),
-    /// Runs what CI adds to `test`: lints, real clients, Apache Kafka; installs what they need
+    /// Runs what CI adds to `test`: lints, slow tests, real clients, Apache Kafka; installs what they need
     Ci,
     /// Runs the Rust tests only
     Unit {
         /// Only the test with this name, or else those whose names contain it. If it starts with a crate, as
         /// storage::log does, only that crate is built
         names: Vec<String>,
+        /// Only the quick tests, or only the slow ones
+        #[arg(long, value_name = "SPEED")]
+        only: Option<Speed>,
         /// Runs the slow searches in their long form
         #[arg(long)]
         long: bool,
@@ -112,9 +115,9 @@ fn run(command: Command) -> Result<bool> {
         Command::Test(options) if options.all => all::all(&options)?,
         Command::Test(_) => tiers::test(),
         Command::Ci => tiers::ci(),
-        Command::Unit { names, long } => {
+        Command::Unit { names, only, long } => {
             let form = if long { Form::Long } else { Form::Short };
-            rust_tests::run(&rust_tests::build_for(&names)?, &names, form, None)?.is_green()
+            rust_tests::run(&rust_tests::build_for(&names, only)?, &names, only, form, None)?.is_green()
         }
         Command::Fix => lints::fix()?,
         Command::Tidy => tidy::tidy()?.is_green(),

@@ -1,18 +1,24 @@
 //! Runs the Rust tests, each in a process of its own. So each has a time limit, and tests of all crates share the cores.
 
 mod packages;
+mod slow;
 
 use std::io::Read;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use checks::journal::Journal;
 use checks::{Check, Report, Skipped, Tally, TimeLimit, shell};
 
+use self::slow::SlowTests;
+pub use self::slow::Speed;
 use crate::artifacts::{Build, TestBinary};
 
 /// The time limit of one test.
 const LIMIT_SECONDS: u64 = 300;
+/// A line of progress is printed each time that this many more tests have run.
+const PROGRESS_STEP: usize = 100;
 /// The tests that run a second time, as `portable::NAME`, with the calls that macOS uses (`host/os.rs`).
 const PORTABLE: [&str; 3] = ["host::", "net::", "cli::run::a_test_kills"];
 
@@ -24,20 +30,33 @@ pub enum Form {
 }
 
 /// Builds the tests that `names` select: only those of the crates that they start with, if all of them do.
-pub fn build_for(names: &[String]) -> Result<Build> {
+pub fn build_for(names: &[String], only: Option<Speed>) -> Result<Build> {
     match packages::named_in(names, &packages::by_folder()?) {
         Some(packages) => Build::tests_of(&packages),
+        None if only.is_some() => Build::quick(),
         None => Build::dev(),
     }
 }
 
 /// Runs the tests that `names` select, or all. A test's name is its crate and its path: `storage::log::tests::NAME`.
-pub fn run(build: &Build, names: &[String], form: Form, journal: Option<&Journal>) -> Result<Tally> {
+pub fn run(
+    build: &Build,
+    names: &[String],
+    only: Option<Speed>,
+    form: Form,
+    journal: Option<&Journal>,
+) -> Result<Tally> {
+    let slow_tests = SlowTests::listed();
+    let mut all_tests = Vec::new();
     let mut checks = Vec::new();
     for binary in &build.test_binaries {
         let list = shell::output(shell::program(&binary.path, &["--list", "--format", "terse"])?)?;
         for test in list.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned) {
             let name = format!("{}::{test}", binary.crate_name);
+            all_tests.push(name.clone());
+            if only.is_some_and(|speed| speed != slow_tests.speed_of(&name)) {
+                continue;
+            }
             if PORTABLE.iter().any(|start| name.starts_with(start)) {
                 let test = test.clone();
                 checks.push(Check::new(format!("portable::{name}"), move || run_one(binary, &test, form, true)));
@@ -52,9 +71,38 @@ pub fn run(build: &Build, names: &[String], form: Form, journal: Option<&Journal
     }
     let command = if form == Form::Long { "cargo x unit --long" } else { "cargo x unit" };
     let report = Report::of(command).quiet_below(Duration::from_secs(5)).noting(journal);
+    let finished = AtomicUsize::new(0);
     // Many tests wait for timers, so run more tests than there are cores.
-    report.run(&checks, 2 * std::thread::available_parallelism()?.get());
-    Ok(report.conclude())
+    report.run(&with_progress(checks, &finished), 2 * std::thread::available_parallelism()?.get());
+    let mut tally = report.conclude();
+    // Judging the list takes the names of all tests. With `names`, some crates are not built, and some tests exist only
+    // on Linux.
+    if only.is_some()
+        && names.is_empty()
+        && cfg!(target_os = "linux")
+        && let Err(error) = slow_tests.check(&all_tests)
+    {
+        println!("{error}");
+        tally += Tally::one(false);
+    }
+    Ok(tally)
+}
+
+/// Makes the checks print how many of them have run. A quick test that passes prints nothing else.
+fn with_progress<'a>(checks: Vec<Check<'a>>, finished: &'a AtomicUsize) -> Vec<Check<'a>> {
+    let total = checks.len();
+    let mut counted = Vec::new();
+    for check in checks {
+        counted.push(Check::new(check.name, move || {
+            let result = (check.run)();
+            let count = finished.fetch_add(1, Relaxed) + 1;
+            if count.is_multiple_of(PROGRESS_STEP) {
+                println!("{count} of {total} tests have run");
+            }
+            result
+        }));
+    }
+    counted
 }
 
 fn run_one(binary: &TestBinary, test: &str, form: Form, is_portable: bool) -> Result<String> {

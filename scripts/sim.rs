@@ -19,12 +19,15 @@ const BUILD: [&str; 4] = ["--package", "sim", "--profile", "sim"];
 /// Builds the simulation, and runs it with `args`. Exits before the build if they are wrong, or ask for help.
 pub fn build_and_run(args: &[&str]) -> Result<Tally> {
     options::Options::parse_from(["sim"].iter().chain(args));
-    run(&Build::default().and(&BUILD)?, args)
+    run(&Build::default().and(&BUILD)?, seed::get(), args)
 }
 
-pub fn run(build: &Build, args: &[&str]) -> Result<Tally> {
+/// Runs the simulation of a build, with the seeds from `first_seed` on.
+pub fn run(build: &Build, first_seed: u64, args: &[&str]) -> Result<Tally> {
     let program = build.program("sim").context("sim was not built")?;
-    Ok(Tally::one(shell::succeeds(command(program, args)?)?))
+    let mut command = command(program, args)?;
+    command.env(seed::VARIABLE, first_seed.to_string());
+    Ok(Tally::one(shell::succeeds(command)?))
 }
 
 fn command(program: &Path, args: &[&str]) -> Result<Command> {

@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use checks::{Need, Stopwatch, Tally, need};
 
 use crate::artifacts::Build;
-use crate::rust_tests::Form;
+use crate::rust_tests::{Form, Speed};
 use crate::usage::Usage;
 use crate::{judge, lints, rust_tests, schemas, sim, tidy};
 
@@ -35,9 +35,10 @@ pub fn test() -> bool {
         ("format", "cargo fmt --all --check", &lints::format),
         ("tidy", "cargo x tidy", &tidy::tidy),
         ("build", "cargo build --workspace --bins --tests", &|| Ok(dev.set(Build::quick()?))),
-        ("Rust tests", "cargo x unit", &|| rust_tests::run(dev.get()?, &[], Form::Short, None)),
-        ("simulation", "cargo x sim --seeds 4", &|| sim::run(dev.get()?, &["--seeds", "4"])),
-        ("two clusters", "cargo x sim --mirror --seeds 2", &|| sim::run(dev.get()?, &["--mirror", "--seeds", "2"])),
+        ("Rust tests", "cargo x unit --only quick", &|| {
+            rust_tests::run(dev.get()?, &[], Some(Speed::Quick), Form::Short, None)
+        }),
+        ("simulation", "cargo x sim --seeds 1", &|| sim::run(dev.get()?, seed::get(), &["--seeds", "1"])),
         ("system checks", "cargo x compat --tier test", &|| judge::run(dev.get()?, &["compat", "--tier", "test"])),
     ])
 }
@@ -51,8 +52,18 @@ pub fn ci() -> bool {
         ("schemas", "cargo x schemas --check", &schemas),
         ("clippy", "cargo clippy --workspace --all-targets", &lints::clippy),
         ("build", "cargo build --workspace --all-targets", &|| Ok(dev.set(Build::dev()?))),
-        ("tests of the checks", "cargo x unit compat-tests::", &|| {
-            rust_tests::run(dev.get()?, &["compat-tests::".to_owned()], Form::Short, None)
+        ("tests of the checks", "cargo x unit compat-tests:: sim::", &|| {
+            rust_tests::run(dev.get()?, &["compat-tests::", "sim::"].map(str::to_owned), None, Form::Short, None)
+        }),
+        ("slow Rust tests", "cargo x unit --only slow", &|| {
+            rust_tests::run(dev.get()?, &[], Some(Speed::Slow), Form::Short, None)
+        }),
+        // `cargo x test` has played the first of the four seeds.
+        ("simulation", "cargo x sim --seeds 4", &|| {
+            sim::run(dev.get()?, seed::get().wrapping_add(1), &["--seeds", "3"])
+        }),
+        ("two clusters", "cargo x sim --mirror --seeds 2", &|| {
+            sim::run(dev.get()?, seed::get(), &["--mirror", "--seeds", "2"])
         }),
         ("system checks", "cargo x compat --tier ci", &|| judge::run(dev.get()?, &["compat", "--tier", "ci"])),
     ])

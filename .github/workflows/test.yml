@@ -35,6 +35,10 @@ jobs:
         run: cargo x setup kcat
       - name: cargo x test
         run: ulimit -n 10240 && cargo x test
+      # On Linux, `cargo x ci` runs them.
+      - name: The slow Rust tests
+        if: runner.os == 'macOS'
+        run: ulimit -n 10240 && cargo x unit --only slow
       - name: Leave only the dependencies for the cache
         run: cargo clean --quiet --workspace
   ci:

@@ -63,7 +63,7 @@ pub fn all() -> Vec<Part> {
         Step::new("advisories", "cargo deny check advisories", |_| lints::advisories()),
         Step::new("macos", "cargo x macos", |_| lints::macos()).building(&["macos"]),
         Step::new("unit", "cargo x unit --long", |place| {
-            rust_tests::run(&Build::dev()?, &[], Form::Long, Some(place.journal))
+            rust_tests::run(&Build::dev()?, &[], None, Form::Long, Some(place.journal))
         }),
         Step::new("simulation", "cargo x sim --minutes 25", |_| sim::build_and_run(&["--minutes", "25"])),
         Step::new("two-clusters", "cargo x sim --mirror --minutes 5", |_| {

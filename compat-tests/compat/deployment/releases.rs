@@ -14,19 +14,21 @@ use crate::released::{RELEASES, Release, Size, automatic_minimum, directories, k
 pub fn entries() -> Vec<Entry> {
     let of = |release: &'static Release| {
         let format = release.format;
+        let is_latest = RELEASES.last().is_some_and(|latest| latest.format == format);
+        let tier = if is_latest { Tier::Test } else { Tier::Ci };
         [
             Entry::isolated_with(
                 format!("released directory of one node, format {format}"),
                 (release, Size::One),
                 open,
             )
-            .tier(Tier::Test),
+            .tier(tier),
             Entry::isolated_with(
                 format!("released directories of three nodes, format {format}"),
                 (release, Size::Three),
                 open,
             )
-            .tier(Tier::Test),
+            .tier(tier),
         ]
     };
     let mut entries = Vec::from_iter(RELEASES.iter().flat_map(of));
