@@ -12,7 +12,8 @@ keys! {
     "replica.lag.time.max.ms" Long "30000" any(), High ReadOnly,
         "Time after which a follower that has not caught up with the leader is removed from the ISR.";
     "replica.socket.timeout.ms" Int "30000" any(), High ReadOnly,
-        "Timeout of a follower's requests to the leader. Must be at least replica.fetch.wait.max.ms.";
+        "Timeout of a follower's requests to the leader. For a fetch, it is the longest pause between the bytes \
+         of the response, so a slow link can take longer. Must be at least replica.fetch.wait.max.ms.";
     "replica.socket.receive.buffer.bytes" Int "65536" any(), High ReadOnly,
         "Receive buffer of connections to leaders. Unless this is set explicitly, the operating system sizes it.";
     "replica.fetch.max.bytes" Int "1048576" at_least(0), Medium ReadOnly,
