@@ -295,9 +295,14 @@ impl Follower {
     /// Notes the leader's high watermark, for [`Follower::may_be_awaited`]. Call it after [`Follower::appended`].
     /// `log_start` is the leader's log start offset.
     pub fn note_high_watermark(&mut self, high_watermark: Offset, log_start: Offset, now: Timestamp) {
+        // A leader whose disk is too busy to compare our last records sends its log start offset as the high watermark.
+        // That says nothing about our lag. A follower that has no records always gets the real high watermark.
+        let may_be_withheld = high_watermark <= log_start && self.fetch_offset > log_start;
+        if may_be_withheld {
+            return;
+        }
         self.in_sync = self.fetch_offset >= high_watermark;
-        // A leader whose disk is busy may send its log start offset as the high watermark, which proves nothing.
-        if self.in_sync && high_watermark > log_start {
+        if self.in_sync {
             self.in_sync_at = Some(now);
         }
     }

@@ -297,10 +297,20 @@ fn a_partition_that_has_caught_up_is_not_throttled_while_the_leader_may_wait_for
 #[test]
 fn a_leader_that_withholds_its_high_watermark_lifts_no_throttle() {
     let mut fetcher = fetcher();
-    append(&mut fetcher, 0, 11, 0, 100);
-    append(&mut fetcher, 0, 12, 99, 200);
+    append(&mut fetcher, 0, 11, 99, 100);
+    append(&mut fetcher, 0, 11, 0, 200);
     fetcher.delay_throttled(Timestamp(200), Timestamp(900), 1_000, |it| it == key(0));
     assert_eq!(fetcher.next_ready(), Some(Timestamp(900)));
+}
+
+#[test]
+fn the_follower_of_an_empty_partition_is_not_throttled_when_the_first_records_come() {
+    let mut fetcher = fetcher();
+    append(&mut fetcher, 0, 0, 0, 100);
+    // The high watermark stays at the log start offset, because the leader waits for this follower.
+    append(&mut fetcher, 0, 5, 0, 5_000);
+    fetcher.delay_throttled(Timestamp(5_000), Timestamp(5_900), 1_000, |it| it == key(0));
+    assert_eq!(fetcher.next_ready(), None);
 }
 
 #[test]
