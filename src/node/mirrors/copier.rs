@@ -10,7 +10,6 @@ use host::clock::uptime;
 use host::task::{JoinSet, restart_on_panic, sleep};
 use host::troubles::{Held, Trouble};
 use metadata::Image;
-use mirroring::producer_ids::raised_next_id;
 use mirroring::{Change, Misfit, State, Tag};
 use model::{LeaderEpoch, Timestamp, TopicName};
 use replicas::Partition;
@@ -66,8 +65,17 @@ impl Mirror {
 }
 
 pub async fn run(mirror: Mirror) {
-    let all = mirror.all.clone();
     let shared = Arc::new(Shared::new(mirror.definition.settings.max_bytes_per_second));
+    tokio::select! {
+        biased;
+        () = shared.producer_ids.keep_next_id_above(&mirror) => {}
+        () = follow_source(mirror.clone(), shared.clone()) => {}
+    }
+}
+
+/// Keeps the fetchers' assignments up to date. Never returns.
+async fn follow_source(mirror: Mirror, shared: Arc<Shared>) {
+    let all = mirror.all.clone();
     let mut copier = Copier { mirror, source: None, shared: shared.clone(), fetchers: BTreeMap::new(), trouble: None };
     let mut pause = RETRY_PAUSE / 4;
     loop {
@@ -94,7 +102,7 @@ impl Copier {
         if led.is_empty() {
             self.fetchers.clear();
             self.source = None;
-        } else if let Err(error) = self.assign(image, &led).await {
+        } else if let Err(error) = self.assign(&led).await {
             let (problem, limit_ms) =
                 (format!("its leader at the source cannot be followed: {error}"), MAX_PAUSE.as_secs() * 1_000);
             for key in led.iter().map(|it| it.partition.key()) {
@@ -114,20 +122,7 @@ impl Copier {
         progress.any(|(_, it)| it.problem.is_some() && !it.has_failed)
     }
 
-    /// Has the cluster's next producer id raised, if it is too close to the ids in the copied records.
-    async fn raise_producer_id(&mut self, image: &Image) -> Result<()> {
-        let producer_id = self.shared.highest_producer_id();
-        let next_id = image.next_producer_id.map_or(0, |id| id.0);
-        if raised_next_id(next_id, producer_id).is_some() {
-            let raise = Change::Raise { mirror: self.mirror.name.clone(), epochs: Vec::new(), producer_id };
-            self.mirror.all.change(raise).await?;
-        }
-        Ok(())
-    }
-
-    async fn assign(&mut self, image: &Image, led: &[Led<'_>]) -> Result<()> {
-        // Do this first, because it is needed even if the source has died.
-        self.raise_producer_id(image).await?;
+    async fn assign(&mut self, led: &[Led<'_>]) -> Result<()> {
         let names: BTreeSet<TopicName> = led.iter().map(|it| it.partition.id.topic.clone()).collect_set();
         let (asked_at, source) = (uptime(), self.mirror.source(&mut self.source).await?);
         let listing = self.mirror.list(source, Some(names.into_iter().collect())).await?;

@@ -30,6 +30,7 @@ use replication::follower::{self, SessionStatus};
 use sorting::Collect as _;
 use tokio::sync::{Notify, watch};
 
+use crate::producer_ids::CopiedProducerIds;
 use crate::{Mirror, Result, TIMEOUT};
 use copies::Assigned;
 use pace::{Cost, Pace};
@@ -61,7 +62,7 @@ pub struct Shared {
     /// The leader epochs of batches that could not be appended, because the partition's own leader epoch was not above
     /// them.
     epochs: Mutex<BTreeMap<Key, LeaderEpoch>>,
-    highest_producer_id: Mutex<Option<i64>>,
+    pub producer_ids: CopiedProducerIds,
     pace: Pace,
 }
 
@@ -70,18 +71,13 @@ impl Shared {
         Self {
             is_stale: Notify::new(),
             epochs: Mutex::default(),
-            highest_producer_id: Mutex::default(),
+            producer_ids: CopiedProducerIds::default(),
             pace: Pace::new(max_bytes_per_second),
         }
     }
 
     pub fn take_highest_epochs(&self) -> BTreeMap<Key, LeaderEpoch> {
         std::mem::take(&mut *self.epochs.lock())
-    }
-
-    /// Returns the highest producer id in the copied records, or -1.
-    pub fn highest_producer_id(&self) -> i64 {
-        self.highest_producer_id.lock().unwrap_or(-1)
     }
 }
 

@@ -35,6 +35,7 @@ mod foreign_schemas;
 mod groups;
 mod notes;
 mod orders;
+mod producer_ids;
 mod promotion;
 mod remainders;
 mod secrets;

@@ -6,9 +6,8 @@ use client::ClientError;
 use client::cluster::Cluster;
 use host::clock::monotonic;
 use mirroring::fetcher::{Effect, Obstacle, Position, Prerequisite, Reply, Ticket};
-use mirroring::producer_ids::raised_next_id;
 use mirroring::{Change, Leadership, Misfit};
-use model::batch::{BatchError, Batches};
+use model::batch::BatchError;
 use model::{ErrorCode, LeaderEpoch, Offset};
 use replicas::delayed_produce::DelayedProduce;
 use replicas::{Copied, DiskFull, LeaderAppendError, Partition};
@@ -103,7 +102,7 @@ impl Task {
 
     async fn append(&mut self, route: &Route, position: Position, bytes: &[u8]) -> Result<(), Obstacle> {
         let partition = &route.partition;
-        self.note_producer_ids(bytes);
+        self.job.shared.producer_ids.note(bytes);
         let Some(_turn) = partition.write_turn().await else {
             return Err(Obstacle::Passing(LEADER_CHANGES.to_owned()));
         };
@@ -114,21 +113,6 @@ impl Task {
             self.unreplicated.push(DelayedProduce::new((), partition.clone(), &append));
         }
         Ok(())
-    }
-
-    /// Reports the batches' highest producer id to the copier, which keeps this cluster's next producer id above it.
-    fn note_producer_ids(&self, bytes: &[u8]) {
-        let ids = Batches::new(bytes).map_while(Result::ok).map(|batch| batch.producer_id().0);
-        let Some(producer_id) = ids.filter(|id| *id < i64::MAX / 2).max() else { return };
-        let mut highest = self.job.shared.highest_producer_id.lock();
-        if Some(producer_id) <= *highest {
-            return;
-        }
-        *highest = Some(producer_id);
-        let next_id = self.job.mirror.all.metadata.with_image(|image| image.next_producer_id.map_or(0, |id| id.0));
-        if raised_next_id(next_id, producer_id).is_some() {
-            self.job.shared.is_stale.notify_one();
-        }
     }
 
     fn explain(&self, partition: &Partition, error: LeaderAppendError) -> Obstacle {
