@@ -16,6 +16,7 @@ use wire::messages::streams_group_heartbeat::{
 };
 
 use super::groups::{Test, printed, start, values, wait};
+use super::shell::Shell;
 
 impl Test {
     fn output(&self, arguments: &str) -> Output {
@@ -124,6 +125,26 @@ async fn health_fails_for_a_share_group_beyond_the_end_until_its_advice_is_follo
     test.succeeds("cluster health");
     assert_eq!(test.take(2), [0, 4]);
     running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn health_counts_the_share_groups_that_the_login_may_not_describe_in_one_line() {
+    let shell = Shell::start(&[
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("allow.everyone.if.no.acl.found", "true"),
+        ("share.coordinator.state.topic.num.partitions", "1"),
+    ])
+    .await;
+    shell.ok("ottla topic create t -p 1");
+    for group in ["hidden-a", "hidden-b", "seen"] {
+        shell.ok(&format!("ottla group seek {group} t --to-earliest --share"));
+    }
+    shell.ok("ottla acl add --allow-principal User:other --operation Read --group hidden-a --group hidden-b");
+    let expected = "missing: the start offsets of 2 of the share groups: GROUP_AUTHORIZATION_FAILED";
+    shell.until("ottla cluster health --max-disk-usage 100", |said| {
+        Vec::from_iter(said.lines().filter(|line| line.starts_with("missing"))) == [expected]
+    });
+    shell.running.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
