@@ -29,6 +29,11 @@ pub fn run(cluster: &mut Cluster, clients: &Arc<Clients>) -> Result<usize, Viola
     if cluster.shape.has_full_stop {
         // The administrator may have begun a last reassignment.
         heal(cluster)?;
+        if cluster.shape.has_dynamic_quorum {
+            // The node that stays down may be a voter, and the other voters must then be a majority.
+            clients.restore_voters(cluster);
+            cluster.wait("a client is stuck", LIMIT_MS, |_| clients.stuck())?;
+        }
         full_stop::rehearse(cluster, &mut Dice::new(cluster.journal.now_ms()))?;
     }
     clients.enter(Phase::Ending);

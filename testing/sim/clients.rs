@@ -200,6 +200,12 @@ impl Clients {
         });
     }
 
+    /// Starts to make every controller a voter of the dynamic quorum. The cluster must be healthy.
+    pub fn restore_voters(self: &Arc<Self>, cluster: &mut Cluster) {
+        let machine = &cluster.add_client_machine("voters");
+        self.spawn(machine, "voters".to_owned(), self.journal.now_ms(), admin::restore_voters);
+    }
+
     /// Starts to move a topic of its own under a throttle. The cluster must be healthy.
     pub fn move_under_throttle(self: &Arc<Self>, cluster: &mut Cluster) {
         let machine = &cluster.add_client_machine("mover");

@@ -14,7 +14,7 @@ use kafka_protocol::messages::{
     ElectLeadersRequest, IncrementalAlterConfigsRequest,
 };
 use metadata::Image;
-use model::{NodeId, TopicId, Uuid};
+use model::{ErrorCode, NodeId, TopicId, Uuid};
 use wire::messages::add_raft_voter::{AddRaftVoterRequest, Listener};
 use wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
 
@@ -221,14 +221,39 @@ async fn move_to_log_dir(client: &mut Client) {
 
 async fn remove_and_add_voter(client: &mut Client) {
     let id = client.dice.pick(&client.all.shape.controllers);
-    let (cluster_id, voter_id, voter_directory_id) = (Some(CLUSTER_ID.to_owned()), NodeId(id), directory_of(id));
-    let remove =
-        RemoveRaftVoterRequest { cluster_id: cluster_id.clone(), voter_id, voter_directory_id, ..Default::default() };
+    let remove = RemoveRaftVoterRequest {
+        cluster_id: Some(CLUSTER_ID.to_owned()),
+        voter_id: NodeId(id),
+        voter_directory_id: directory_of(id),
+        ..Default::default()
+    };
     let code = client.attempt(&To::AnyBroker, 0, &remove, |it| it.error_code).await.map(|reply| reply.code);
     client.tell(format_args!("removes voter {id}: {:?}", code.map(client::error::name)));
     client.pause(3_000).await;
-    let mut add =
-        AddRaftVoterRequest { cluster_id, timeout_ms: TIMEOUT_MS, voter_id, voter_directory_id, ..Default::default() };
+    add_voter(client, id).await;
+}
+
+/// Makes every controller a voter. A storm can leave one out, because a request to remove a voter may be delayed until
+/// after the request to add it again.
+pub async fn restore_voters(mut client: Client) {
+    client.session.timeout_ms += TIMEOUT_MS as u64;
+    for id in client.all.shape.controllers.clone() {
+        let code = add_voter(&mut client, id).await;
+        if code != 0 && code != ErrorCode::DuplicateVoter.code() {
+            client.unexpected("AddRaftVoter", code);
+        }
+    }
+}
+
+/// Adds a voter, and returns the error code.
+async fn add_voter(client: &mut Client, id: i32) -> i16 {
+    let mut add = AddRaftVoterRequest {
+        cluster_id: Some(CLUSTER_ID.to_owned()),
+        timeout_ms: TIMEOUT_MS,
+        voter_id: NodeId(id),
+        voter_directory_id: directory_of(id),
+        ..Default::default()
+    };
     let code = loop {
         // The controller may move between two attempts.
         let port = client.all.controller_ports[id as usize - 1].load(Relaxed);
@@ -238,4 +263,5 @@ async fn remove_and_add_voter(client: &mut Client) {
         }
     };
     client.tell(format_args!("adds voter {id}: {}", client::error::name(code)));
+    code
 }
