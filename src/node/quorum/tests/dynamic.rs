@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use host::task;
-
 use openraft::async_runtime::WatchReceiver as _;
 
 use super::kit::*;

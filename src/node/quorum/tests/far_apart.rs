@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use host::{clock, task};
-
 use openraft::async_runtime::WatchReceiver as _;
 
 use super::kit::*;
 use super::*;
-use crate::voter::raft::Message;
+use crate::files::batches::{MAX_BATCH, record_batches};
+use crate::files::entry::Proposal;
+use crate::voter::raft::{Message, propose};
 
 /// Milliseconds from a request to its response.
 const ROUND_TRIP_MS: u64 = 150;
@@ -112,6 +113,27 @@ async fn a_long_journal_does_not_slow_down_a_failover() {
     }
     assert!(fastest_ms < 2_100, "the fastest failover took {fastest_ms} ms");
     cluster.stop_and_compare().await;
+}
+
+/// The journal is in memory. The slow follower never fails a request, but falls behind by 2 MB each second.
+#[tokio::test(start_paused = true)]
+async fn a_slow_follower_does_not_let_the_leaders_journal_grow() {
+    let cluster = Cluster::started().await;
+    let leader = cluster.leader().await;
+    cluster.all_reach(leader.status().end).await;
+    *cluster.net.throttled.lock() = Some(other_than(leader.node())[0]);
+    // No term is 0, so these entries add nothing to the metadata log.
+    let records = vec![vec![0; 500_000].into()];
+    let batches = record_batches(Offset(0), LeaderEpoch(0), clock::now(), records, (MAX_BATCH, i32::MAX)).unwrap();
+    let proposal = Proposal::new(batches.concat().into()).unwrap();
+    let running = leader.parts.running();
+    for written in 0..80 {
+        propose(&running.raft, proposal.clone()).await.unwrap().await.unwrap().unwrap();
+        task::sleep(Duration::from_millis(200)).await;
+        assert_eq!(running.store.journal().purgeable(usize::MAX, 24 << 20), None, "after {written} entries");
+    }
+    register(&leader).await;
+    cluster.all_reach(leader.status().end).await;
 }
 
 /// Each part counts as a sign of life from the leader, so an endless transfer would prevent every election.

@@ -53,6 +53,8 @@ pub(super) struct Network {
     blocked: Mutex<BTreeSet<(NodeId, NodeId)>>,
     /// The receiver whose entries and snapshots are lost, as on a link that drops large packets.
     pub(super) starved: Mutex<Option<NodeId>>,
+    /// The receiver whose entries and snapshots arrive at only 500 bytes per millisecond.
+    pub(super) throttled: Mutex<Option<NodeId>>,
     /// If set, latency and limited bandwidth are simulated, separately for each sender and receiver.
     links: Mutex<Option<Links>>,
     /// If set, each message gets a random delay of up to this many milliseconds, which reorders messages. Some messages
@@ -130,6 +132,9 @@ impl Network {
     }
 
     async fn carry(&self, way: (NodeId, NodeId), channel: Channel, bytes: usize) {
+        if channel == Channel::Replication && *self.throttled.lock() == Some(way.1) {
+            task::sleep(Duration::from_millis(bytes as u64 / 500)).await;
+        }
         let links = self.links.lock().clone();
         match links {
             Some(links) => links.carry(way, channel, bytes).await,
@@ -295,6 +300,7 @@ impl Cluster {
             cut: Mutex::default(),
             blocked: Mutex::default(),
             starved: Mutex::default(),
+            throttled: Mutex::default(),
             links: Mutex::default(),
             unreliable: Mutex::default(),
         };

@@ -43,7 +43,7 @@ use crate::status::Status;
 const MAX_GROUP: usize = 256;
 /// Maximum number and total bytes of applied entries in the journal (openraft's log). They are retained so that a
 /// slightly lagging voter can catch up without a snapshot.
-const JOURNAL_LIMITS: (usize, usize) = (2_000, 8 * 1024 * 1024);
+pub(super) const JOURNAL_LIMITS: (usize, usize) = (2_000, 8 * 1024 * 1024);
 
 /// The event loop's state. [`Driver::run`] processes events until the voter stops or restarts.
 pub(crate) struct Driver {

@@ -12,7 +12,7 @@ use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, VoteRequest, VoteResponse};
 use openraft::type_config::TypeConfigExt;
-use openraft::{OptionalSend, StorageError};
+use openraft::{LogIdOptionExt, OptionalSend, StorageError};
 
 use super::state_machine::Snapshot;
 use super::transfer::MAX_TRIES;
@@ -22,6 +22,7 @@ use crate::files::journal::{Journal, StoredEntry};
 use crate::files::position::OffsetAndEpoch;
 use crate::files::voter_set::{Node, ReplicaKey};
 use crate::state::metadata_state_machine::{self, MetadataSnapshot, MetadataStateMachine};
+use crate::voter::driver::JOURNAL_LIMITS;
 
 /// The slowest rate at which a voter is expected to install a snapshot, in bytes per millisecond. The timeout of the
 /// last chunk includes the time to install the whole snapshot at this rate.
@@ -51,6 +52,13 @@ impl Network {
         state_machine: Arc<Mutex<MetadataStateMachine>>,
     ) -> Self {
         Self { peers, journal, state_machine }
+    }
+
+    /// Returns true if the entry at `index` is applied, and the entries from there on exceed twice the journal's limits.
+    fn is_overdue_for_purge(&self, index: u64) -> bool {
+        let (entries, bytes) = JOURNAL_LIMITS;
+        let is_old = self.journal.purgeable(entries * 2, bytes * 2).is_some_and(|upto| index <= upto);
+        is_old && index < self.state_machine.lock().mark().id.next_index()
     }
 }
 
@@ -219,6 +227,11 @@ impl RaftNetworkV2<Types> for PeerClient {
         rpc: AppendEntriesRequest<Types>,
         _: RPCOption,
     ) -> Result<AppendResult<Types>, RPCError<Types>> {
+        // openraft purges nothing while it streams the oldest entries to a voter, so the journal would grow for as long
+        // as a slow voter lags. After a failed request, openraft purges these entries and sends a snapshot instead.
+        if rpc.entries.first().is_some_and(|first| self.network.is_overdue_for_purge(first.log_id.index)) {
+            return Err(rpc_error(&io::Error::other("the voter lags too far")));
+        }
         let (vote, sent_at) = (rpc.vote, clock::monotonic());
         let previous = rpc.prev_log_id;
         let last_sent = rpc.last_log_id();
