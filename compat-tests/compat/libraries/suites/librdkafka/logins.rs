@@ -17,6 +17,7 @@ type Parts = [(&'static str, &'static str, usize)];
 const SCRAM: &Parts = &[
     ("0135", "do_test:", 2),
     ("0142", "do_test_consumer:", 1),
+    ("0142", "do_test_share_consumer:", 1),
     ("0142", "do_test_producer:", 1),
     ("0142", "do_test_txn_producer:", 2),
     ("0142", "do_test_reauth_failure:", 1),
