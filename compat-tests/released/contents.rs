@@ -9,6 +9,7 @@ use kafka_protocol::protocol::{Request, StrBytes};
 
 use super::Release;
 use super::queues_and_tiers::QueuesAndTiers;
+use super::schemas_and_mirrors::{PROMOTED, RUNNING};
 use crate::crash::node_failures::state;
 use crate::differential::{group_requests, requests};
 use crate::flat::flat;
@@ -130,7 +131,7 @@ pub fn describe(cluster: &Cluster, release: &Release) -> Result<Vec<String>> {
         let replicas: Vec<_> = topic.partitions.iter().map(|it| &it.replica_nodes).collect();
         add(name, &(topic.topic_id, replicas, overrides(any, 2, name)?));
     }
-    add("brokers", &overrides(any, 4, "")?);
+    add("brokers", &broker_defaults(any)?);
     for topic in TOPICS {
         let leader = &mut leader(cluster, topic)?;
         let times = [-2, -1, FUTURE + 3_001].map(|time| admin::offsets_at(leader, topic, 1, time));
@@ -181,10 +182,30 @@ pub fn describe(cluster: &Cluster, release: &Release) -> Result<Vec<String>> {
 
 /// Returns the dynamic configurations of a topic (type 2), of all brokers (type 4) or of a group (type 32).
 pub fn overrides(connection: &mut Connection, resource_type: i8, name: &str) -> Result<Vec<String>> {
+    described(connection, resource_type, name, None)
+}
+
+/// Returns the dynamic configurations of all brokers, with the definitions of the mirrors. Ottla 0.7.0 lists those
+/// among the others, and later releases describe them only by name.
+fn broker_defaults(connection: &mut Connection) -> Result<Vec<String>> {
+    let definitions = [RUNNING, PROMOTED].map(|mirror| requests::s(&format!("ottla.mirrors.{mirror}")));
+    let mut lines = overrides(connection, 4, "")?;
+    lines.extend(described(connection, 4, "", Some(definitions.into()))?);
+    lines.sort();
+    lines.dedup();
+    Ok(lines)
+}
+
+fn described(
+    connection: &mut Connection,
+    resource_type: i8,
+    name: &str,
+    keys: Option<Vec<StrBytes>>,
+) -> Result<Vec<String>> {
     let resource = describe_configs_request::DescribeConfigsResource::default()
         .with_resource_type(resource_type)
         .with_resource_name(requests::s(name))
-        .with_configuration_keys(None);
+        .with_configuration_keys(keys);
     let mut response = succeed(connection, 4, &DescribeConfigsRequest::default().with_resources(vec![resource]))?;
     let dynamic = response.results.remove(0).configs.into_iter().filter(|it| matches!(it.config_source, 1..=3 | 8));
     let mut lines: Vec<String> = dynamic.map(|it| format!("{}={}", it.name, it.value.unwrap_or_default())).collect();

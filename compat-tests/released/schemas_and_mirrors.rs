@@ -10,8 +10,8 @@ use crate::kit::{Layout, programs};
 use crate::wait::eventually;
 
 /// The mirrors. Each copies the topic of its name.
-const RUNNING: &str = "running";
-const PROMOTED: &str = "promoted";
+pub(super) const RUNNING: &str = "running";
+pub(super) const PROMOTED: &str = "promoted";
 const LOGIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 /// The subject, version, format and text of each schema.
 const SCHEMAS: [(&str, u32, &str, &str); 4] = [
