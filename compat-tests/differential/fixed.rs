@@ -95,7 +95,10 @@ fn every_api(kind: Kind, dir: &Path) -> Result<Vec<Step>> {
     let session_timeout = requests::LONG_TIMEOUT_MS.to_string();
     let layout = layout()
         .with("group.consumer.session.timeout.ms", &session_timeout)
-        .with("group.consumer.max.session.timeout.ms", &session_timeout);
+        .with("group.consumer.max.session.timeout.ms", &session_timeout)
+        // Retention first runs after 30 seconds. On a slow machine, it would delete the segments of trimmed partitions
+        // before ListOffsets asks for their latest timestamp.
+        .with("log.initial.task.delay.ms", "86400000");
     let mut client = Client::new(Broker::start(kind, dir, layout)?)?;
     let steps = run_parts(&mut client, PARTS)?;
     if kind == Kind::Ottla {
