@@ -1,6 +1,7 @@
 //! A command that takes many items sends as many requests for 100 of them as for 10.
 
 use std::io::{Read as _, Write as _};
+use std::thread::JoinHandle;
 
 use client::cluster::{Cluster, CoordinatorType};
 use client::protocol::string;
@@ -113,10 +114,19 @@ async fn count(items: u64) -> Vec<i64> {
     counts
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn the_requests_do_not_grow_with_the_number_of_items() {
-    let (few, many) = (host::task::spawn(count(10)), host::task::spawn(count(100)));
-    let (few, many) = (few.await.unwrap(), many.await.unwrap());
+/// Counts on a thread of its own. In a task, the commands would block a worker of the broker's runtime. If that worker
+/// had polled the sockets last, no other would take over, and the broker would stop answering.
+fn start_counting(items: u64) -> JoinHandle<Vec<i64>> {
+    let runtime = host::task::runtime().unwrap();
+    host::task::spawn_thread("count", move || runtime.block_on(count(items))).unwrap()
+}
+
+#[test]
+fn the_requests_do_not_grow_with_the_number_of_items() {
+    let few = start_counting(10);
+    let many = start_counting(100);
+    let few = few.join().unwrap();
+    let many = many.join().unwrap();
     assert!(few.iter().sum::<i64>() > 50, "the requests should be counted: {few:?}");
     let mut growing = Vec::new();
     for (((command, _), few), many) in COMMANDS.iter().zip(few).zip(many) {
