@@ -13,8 +13,10 @@
 //!
 //! - [`cluster::Cluster`] routes requests to brokers, the controller and coordinators; [`leaders`] routes them to the
 //!   leaders of partitions.
+//! - [`admin`] asks about groups, offsets, configs and the like. Its answers say what they lack.
 //! - [`producer`] writes records, and [`consumer`] reads them, alone or as a member of a group.
 
+pub mod admin;
 mod authentication;
 mod broker_epochs;
 mod channel;
