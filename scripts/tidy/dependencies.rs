@@ -15,6 +15,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("machine", &["model"]),
     ("java_regex", &[]),
     ("schemas", &[]),
+    ("planning", &[]),
     ("config", &["model", "java_regex"]),
     ("metadata", &["model", "wire"]),
     ("quotas", &["model"]),
@@ -87,6 +88,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "tools",
         &[
+            "planning",
             "mirroring",
             "model",
             "wire",
@@ -232,6 +234,7 @@ pub const PURE: &[&str] = &[
     "controller",
     "groups",
     "java_regex",
+    "planning",
     "registry",
     "quotas",
     "replication",

@@ -2,10 +2,10 @@
 
 use std::ffi::OsString;
 
-use clap::{Args as _, FromArgMatches as _, Subcommand as _};
+use clap::{Args as _, Subcommand as _};
 
 use crate::Tool;
-use crate::options::Options;
+use crate::frame::options::{Options, length};
 
 /// Returns the program's arguments with the common options moved after the subcommand. For example,
 /// `ottla -b HOST:PORT topic list` becomes `ottla topic list -b HOST:PORT`.
@@ -33,31 +33,6 @@ pub fn with_options_after_tool(arguments: impl IntoIterator<Item = OsString>) ->
         }
     }
     arguments
-}
-
-/// Parses only the common options of a command line, which may be incomplete. Returns `None` if they are invalid.
-pub fn common_options(words: &[String]) -> Option<Options> {
-    let command = Options::augment_args(clap::Command::new("ottla")).no_binary_name(true);
-    let mut found = Vec::new();
-    let mut at = 0;
-    while let Some(word) = words.get(at) {
-        match command.get_arguments().find_map(|option| length(option, word)) {
-            Some(length) => {
-                found.extend(words.get(at..at + length)?);
-                at += length;
-            }
-            None => at += 1,
-        }
-    }
-    Options::from_arg_matches(&command.try_get_matches_from(found).ok()?).ok()
-}
-
-/// Returns the number of arguments that an option takes up, if `word` starts it.
-fn length(option: &clap::Arg, word: &str) -> Option<usize> {
-    let long = option.get_long().and_then(|long| word.strip_prefix("--")?.strip_prefix(long));
-    let long = long.filter(|rest| rest.is_empty() || rest.starts_with('='));
-    let rest = long.or_else(|| word.strip_prefix('-')?.strip_prefix(option.get_short()?))?;
-    Some(if rest.is_empty() && option.get_action().takes_values() { 2 } else { 1 })
 }
 
 #[cfg(test)]

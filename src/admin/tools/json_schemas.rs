@@ -11,9 +11,16 @@ use schemars::generate::{SchemaGenerator, SchemaSettings};
 use schemars::{JsonSchema, Schema};
 use serde::Serialize;
 
-use crate::changes::Changes;
-use crate::{acl, broker, check_config, cluster, configs, consume, error, group, log, partition, produce, quota};
-use crate::{migrate, mirror, schema, token, topic, txn, user};
+use crate::commands::cluster::balance;
+use crate::commands::{
+    acl, broker, check_config, cluster, config, consume, group, log, migrate, mirror, partition, produce, quota,
+    schema, token, topic, txn, user,
+};
+use crate::frame::error;
+use crate::frame::report::changes::Changes;
+use crate::queries::mirror::status;
+use crate::queries::quorum;
+use crate::queries::schema::version;
 
 /// The contents of `docs/json-schemas.json`. Definitions are referred to as `#/$defs/NAME`.
 #[derive(Serialize)]
@@ -42,31 +49,31 @@ const COMMANDS: &[(&str, Generate)] = &[
     ("acl list", schema::<acl::AclList>),
     ("acl remove", schema::<Changes>),
     ("acl why", schema::<acl::why::Decision>),
-    ("apply", schema::<crate::apply::outcome::Applied>),
-    ("audit", schema::<crate::audit::Audit>),
+    ("apply", schema::<crate::commands::apply::outcome::Applied>),
+    ("audit", schema::<crate::commands::audit::Audit>),
     ("broker can-stop", schema::<broker::can_stop::StopCheck>),
     ("broker drain", schema::<partition::outcome::Moves>),
     ("broker list", schema::<broker::BrokerList>),
     ("check-config", schema::<check_config::ConfigCheck>),
-    ("client list", schema::<crate::clients::ClientList>),
-    ("cluster balance", schema::<partition::balance::Balanced>),
+    ("client list", schema::<crate::commands::client::ClientList>),
+    ("cluster balance", schema::<balance::Balanced>),
     ("cluster features downgrade", schema::<Changes>),
     ("cluster features list", schema::<cluster::features::FeatureList>),
     ("cluster features upgrade", schema::<Changes>),
     ("cluster health", schema::<cluster::health::Health>),
     ("cluster id", schema::<cluster::ClusterId>),
-    ("cluster quorum", schema::<cluster::quorum::Quorum>),
+    ("cluster quorum", schema::<quorum::Quorum>),
     ("cluster quorum add-controller", schema::<Changes>),
     ("cluster quorum remove-controller", schema::<Changes>),
     ("cluster traffic", schema::<cluster::traffic::ClusterTraffic>),
     ("cluster unregister", schema::<Changes>),
-    ("config diff", schema::<configs::diff::ConfigDiff>),
-    ("config get", schema::<configs::ConfigList>),
-    ("config list", schema::<configs::ConfigList>),
+    ("config diff", schema::<config::diff::ConfigDiff>),
+    ("config get", schema::<config::ConfigList>),
+    ("config list", schema::<config::ConfigList>),
     ("config set", schema::<Changes>),
     ("config unset", schema::<Changes>),
     ("consume", schema::<consume::format::JsonRecord<'static>>),
-    ("export", schema::<crate::apply::export::Exported>),
+    ("export", schema::<crate::commands::export::Exported>),
     ("group delete", schema::<Changes>),
     ("group delete-offsets", schema::<Changes>),
     ("group describe", schema::<group::describe::DescribedGroups>),
@@ -77,32 +84,32 @@ const COMMANDS: &[(&str, Generate)] = &[
     ("migrate check", schema::<migrate::MigrationCheck>),
     ("mirror create", schema::<mirror::create::MirrorPlan>),
     ("mirror delete", schema::<Changes>),
-    ("mirror describe", schema::<mirror::status::DescribedMirror>),
+    ("mirror describe", schema::<status::DescribedMirror>),
     ("mirror failover", schema::<mirror::stop::Failover>),
     ("mirror list", schema::<mirror::describe::MirrorList>),
     ("mirror pause", schema::<Changes>),
     ("mirror promote", schema::<mirror::stop::Promotion>),
     ("mirror refill", schema::<Changes>),
     ("mirror resume", schema::<Changes>),
-    ("partition elect", schema::<crate::partition::elect::Elections>),
-    ("partition verify", schema::<crate::partition::verify::Verified>),
+    ("partition elect", schema::<crate::commands::partition::elect::Elections>),
+    ("partition verify", schema::<crate::commands::partition::verify::Verified>),
     ("partition skip", schema::<Changes>),
     ("partition list", schema::<partition::PartitionList>),
     ("partition move", schema::<partition::outcome::Moves>),
     ("produce", schema::<produce::Produced>),
-    ("profile list", schema::<crate::profile::ProfileList>),
+    ("profile list", schema::<crate::commands::profile::ProfileList>),
     ("quota list", schema::<quota::QuotaList>),
     ("quota remove", schema::<Changes>),
     ("quota set", schema::<Changes>),
     ("rule delete", schema::<Changes>),
-    ("rule list", schema::<crate::rule::RuleList>),
-    ("rule set", schema::<crate::rule::RuleSet>),
+    ("rule list", schema::<crate::commands::rule::RuleList>),
+    ("rule set", schema::<crate::commands::rule::RuleSet>),
     ("schema check", schema::<schema::register::SchemaCheck>),
     ("schema config", schema::<schema::config::SchemaConfig>),
     ("schema delete", schema::<Changes>),
     ("schema diff", schema::<schema::diff::SchemaDiff>),
     ("schema export", schema::<schema::export::ExportedSchemas>),
-    ("schema get", schema::<schema::version::SchemaVersion>),
+    ("schema get", schema::<version::SchemaVersion>),
     ("schema import", schema::<Changes>),
     ("schema list", schema::<schema::list::SubjectList>),
     ("schema register", schema::<schema::register::RegisteredSchema>),
@@ -111,13 +118,13 @@ const COMMANDS: &[(&str, Generate)] = &[
     ("token list", schema::<token::TokenList>),
     ("token renew", schema::<token::Expiry>),
     ("topic alter", schema::<Changes>),
-    ("topic backup", schema::<crate::copy::outcome::Transfer>),
-    ("topic copy", schema::<crate::copy::outcome::Transfer>),
+    ("topic backup", schema::<crate::commands::topic::copy::outcome::Transfer>),
+    ("topic copy", schema::<crate::commands::topic::copy::outcome::Transfer>),
     ("topic create", schema::<Changes>),
     ("topic delete", schema::<Changes>),
     ("topic describe", schema::<topic::describe::DescribedTopics>),
     ("topic list", schema::<topic::list::TopicList>),
-    ("topic restore", schema::<crate::copy::outcome::Transfer>),
+    ("topic restore", schema::<crate::commands::topic::copy::outcome::Transfer>),
     ("topic trim", schema::<Changes>),
     ("txn abort", schema::<Changes>),
     ("txn blocking", schema::<txn::blocking::BlockingTransactions>),
@@ -154,7 +161,7 @@ fn the_documented_schemas_are_up_to_date() {
     let mut generator = SchemaSettings::draft2020_12().for_serialize().into_generator();
     let commands = COMMANDS.iter().map(|(command, schema)| (*command, schema(&mut generator))).collect();
     let error = schema::<error::FailedCommand>(&mut generator);
-    let mut missing = schema::<Vec<crate::report::MissingPart>>(&mut generator).to_value();
+    let mut missing = schema::<Vec<crate::frame::report::MissingPart>>(&mut generator).to_value();
     missing["description"] = "What could not be found out; absent if the result is complete.".into();
     let mut ended_by = schema::<error::ErrorReport>(&mut generator).to_value();
     ended_by["description"] = "The error that ended the command midway.".into();

@@ -1,83 +1,44 @@
 //! The command-line tools of `ottla`. They replace Kafka's scripts, and work with any Kafka cluster.
 //!
-//! Each tool, such as `ottla topic`, has a module with its arguments and one function per command. The function calls
-//! brokers through a [`client::cluster::Cluster`], and returns a [`report::Report`]. [`Tool::run`] prints the report or error
-//! as text, or as one JSON object with `--json`. Exit codes: 0 success, 1 failure, 2 invalid arguments.
+//! The crate has three floors, and each imports only those before it: `frame` is what all commands share, `queries`
+//! read a cluster, and `commands` has a module for each tool, such as `ottla topic`, with its arguments and one function
+//! per command. The function calls brokers through a [`client::cluster::Cluster`], and returns a [`queries::Report`].
+//! [`Tool::run`] prints the report or error as text, or as one JSON object with `--json`. Exit codes: 0 success,
+//! 1 failure, 2 invalid arguments.
 //!
 //! [`queries`] exposes the data behind the commands, for other front ends such as the console.
 
 #![warn(clippy::print_stderr, reason = "`eprintln!` panics if stderr cannot be written: use `report::note`")]
 
-mod acl;
-mod apply;
 mod arguments;
-mod audit;
-mod broker;
-mod changes;
-mod check_config;
-mod clients;
-mod cluster;
 mod commands;
-mod completion;
-mod configs;
-mod connect;
-mod consequences;
-mod consume;
-mod copy;
-mod error;
-mod escapes;
-mod group;
-mod hidden;
-mod input;
-mod interruption;
-mod inventory;
+mod frame;
 #[cfg(test)]
 mod json_schemas;
-mod log;
-mod migrate;
-mod mirror;
-mod options;
-mod partition;
-mod password;
-mod patterns;
-mod previewed;
-mod printable;
-mod produce;
-mod profile;
 pub mod queries;
-mod quota;
-mod report;
-mod rights;
-mod rule;
-mod sample;
-mod schema;
-mod selection;
-mod system_properties;
 #[cfg(test)]
 mod tests;
-mod time;
-mod token;
-mod topic;
-mod traffic;
-mod txn;
-mod units;
-mod user;
 
 use std::process::ExitCode;
 
-use options::{Local, Single, WithOptions};
+use commands::running::{Local, Single, WithOptions};
+use commands::topic::copy;
+use commands::{
+    acl, apply, audit, broker, check_config, client, cluster, completion, config, consume, export, group, log, migrate,
+    mirror, partition, produce, profile, quota, rule, schema, token, txn, user,
+};
 
 pub use arguments::with_options_after_tool;
-pub use check_config::{DirectoryCheck, StartupCheck};
-pub use completion::complete;
-pub use connect::{PROFILE_VARIABLE, RUN_VARIABLE, SERVERS_VARIABLE};
-pub use error::print_usage_error;
-pub use escapes::shell_word;
-pub use input::{server_properties, without_mark};
-pub use log::verify::MetadataCheck;
-pub use migrate::ReadConfig;
-pub use printable::{has_login, printable};
-pub use system_properties::SystemProperties;
+pub use commands::check_config::{DirectoryCheck, StartupCheck};
+pub use commands::completion::complete;
+pub use commands::log::verify::MetadataCheck;
+pub use commands::migrate::ReadConfig;
+pub use frame::connect::{PROFILE_VARIABLE, RUN_VARIABLE, SERVERS_VARIABLE};
+pub use frame::escapes::shell_word;
+pub use frame::input::{server_properties, without_mark};
+pub use frame::printable::{has_login, printable};
+pub use frame::report::print_usage_error;
+pub use frame::system_properties::SystemProperties;
 
 /// The tools.
 #[derive(Debug, clap::Subcommand)]
@@ -95,7 +56,7 @@ pub enum Tool {
     /// Creates and changes topics, configurations, ACLs, quotas and rules to match YAML files.
     Apply(Single<apply::ApplyArgs>),
     /// Prints the topics, configurations, ACLs, quotas and rules of a cluster, as a file for `apply`.
-    Export(Single<apply::export::ExportArgs>),
+    Export(Single<export::ExportArgs>),
     /// Prints a shell completion script for commands, options, topic names and group names.
     Completion(completion::CompletionArgs),
     /// Lists the profiles, which are saved settings for connecting to clusters.
@@ -105,13 +66,13 @@ pub enum Tool {
     /// Checks the health of a cluster, and manages its quorum, features and registered brokers.
     Cluster(WithOptions<cluster::Command>),
     /// Shows and changes the configurations of topics, brokers, groups and client metrics.
-    Config(WithOptions<configs::Command>),
+    Config(WithOptions<config::Command>),
     /// Lists partitions, reassigns and verifies their replicas, and elects leaders.
     Partition(WithOptions<partition::Command>),
     /// Lists brokers, checks whether they can stop, and drains them of replicas.
     Broker(WithOptions<broker::Command>),
     /// Lists the connected clients, and the bytes of each principal.
-    Client(WithOptions<clients::Command>),
+    Client(WithOptions<client::Command>),
     /// Lists, adds and removes SCRAM users.
     User(WithOptions<user::Command>),
     /// Lists, adds, removes and explains ACLs.

@@ -55,7 +55,7 @@ async fn what_was_done_before_an_error_is_reported() {
         DeleteAclsFilterResult, DeleteAclsMatchingAcl, DeleteAclsResponse,
     };
 
-    use crate::options::ClusterCommand as _;
+    use crate::commands::running::ClusterCommand as _;
 
     let respond: Respond = |_, version| {
         let acl = DeleteAclsMatchingAcl::default().with_principal(string("User:alice"));
@@ -63,7 +63,8 @@ async fn what_was_done_before_an_error_is_reported() {
         let failed = DeleteAclsFilterResult::default().with_error_code(ErrorCode::UnknownServerError.code());
         encode(&DeleteAclsResponse::default().with_filter_results(vec![failed, removed]), version)
     };
-    let command = <crate::commands::Command as clap::Parser>::parse_from(["acl", "remove", "--topic=a", "--topic=b"]);
+    let command =
+        <crate::commands::front_ends::Command as clap::Parser>::parse_from(["acl", "remove", "--topic=a", "--topic=b"]);
     let report = command.run_on(&mut mock(&[1], respond).await).await.unwrap();
     assert!(report.text().contains("User:alice") && report.exit_code() == 1);
     assert_eq!(report.json()["error"]["code"], "UNKNOWN_SERVER_ERROR");
@@ -123,7 +124,7 @@ async fn the_health_check_tolerates_unreadable_topic_configs() {
 async fn a_deleted_topic_has_no_hanging_transactions() {
     let mut cluster = mock(&[], with_dead_broker).await;
     let partitions = vec![model::TopicPartition::new("deleted", 0_i32)];
-    assert!(crate::txn::hanging::find(&mut cluster, partitions, 0).await.unwrap().hanging.is_empty());
+    assert!(crate::queries::txn::hanging::find(&mut cluster, partitions, 0).await.unwrap().hanging.is_empty());
 }
 
 #[tokio::test]

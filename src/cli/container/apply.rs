@@ -1,5 +1,5 @@
 //! OTTLA_APPLY: runs `ottla apply` against a node that has just started. A new cluster gets the whole file, and any
-//! other cluster only the missing topics (see `tools/apply/at_start.rs`).
+//! other cluster only the missing topics (see `tools/commands/apply/at_start.rs`).
 
 use std::env;
 use std::net::Ipv4Addr;

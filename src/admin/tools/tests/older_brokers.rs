@@ -12,6 +12,7 @@ use kafka_protocol::messages::{
 };
 
 use super::*;
+use crate::queries;
 
 const VERSIONS: &[(ApiKey, i16)] = &[
     (ApiKey::DeleteTopics, 5),
