@@ -27,7 +27,9 @@ pub struct OutputRecord {
 pub fn committed(address: &str, topic: &str) -> Result<Vec<OutputRecord>> {
     let args = ["-C", "-t", topic, "-o", "beginning", "-e", "-q", "-f", "%p\t%k\t%s\n"];
     let isolation = ["-X", "isolation.level=read_committed"];
-    let text = programs::kcat(address, &[&args[..], &isolation].concat(), b"")?.ok()?;
+    // kcat ends at the first empty response. With the default wait of 500 ms, a busy application would keep it reading.
+    let short_wait = ["-X", "fetch.wait.max.ms=10"];
+    let text = programs::kcat(address, &[&args[..], &isolation, &short_wait].concat(), b"")?.ok()?;
     let parse_line = |line: &str| -> Result<OutputRecord> {
         let mut parts = line.splitn(3, '\t');
         let mut next = || parts.next().with_context(|| format!("too few fields in kcat's output: {line:?}"));
