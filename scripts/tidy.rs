@@ -17,6 +17,7 @@ pub fn tidy() -> Result<Tally> {
     let rules = [
         ("dependencies between crates", dependencies::violations()?),
         ("circles of imports", layers::circles()?),
+        ("floors of the tools", layers::floors()?),
         ("uses of `Node`", layers::uses_of_node()?),
         ("length of files", sources::long_files()?),
         ("stray words", sources::stray_words()?),
