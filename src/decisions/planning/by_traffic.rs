@@ -8,7 +8,7 @@
 //! broker of its rack.
 //!
 //! Running the command twice should not move partitions back and forth. So the search gets the brokers close to the
-//! mean rate, but a plan is accepted only if it gains at least [`MIN_GAIN`]. If rates then fluctuate by a tenth, the
+//! mean rate, but a plan is accepted only if it gains at least `MIN_GAIN`. If rates then fluctuate by a tenth, the
 //! ratio between two brokers changes by at most 1.1 / 0.9, which is less than that gain. A second run therefore finds
 //! nothing worth doing, unless the first run has missed a much better plan.
 

@@ -1,4 +1,4 @@
-//! `ottla apply`: makes a cluster match a file. [`export`] writes such a file.
+//! `ottla apply`: makes a cluster match a file. `ottla export` writes such a file.
 //!
 //! The command compares the [`File`] with the cluster, and makes a [`plan`] of steps. It checks all steps before it
 //! carries out the first. Two options take entries out of the file before the comparison: `--fit` removes what a small
