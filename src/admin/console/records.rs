@@ -137,10 +137,16 @@ async fn run(visit: &mut Visit<'_>, search: &Search) -> Result<(SearchResult, Sc
         slot.map_err(|_| ToolError::Connection("too many searches are running: try again later".to_owned()))
     };
     let found = queries::search(cluster, search, turn).await?;
-    if !found.unavailable.is_empty() {
-        let first = format::ids(&found.unavailable[..found.unavailable.len().min(20)]);
-        let count = format::counted(found.unavailable.len(), "partition");
-        visit.cluster.missing().add_entries(format!("the records of {count} ({first})"), &"no leader responds");
+    let unsearched = [
+        ("the records", &found.unavailable, "no leader responds"),
+        ("the remaining records", &found.stalled, "the leader has sent none in time"),
+    ];
+    for (what, partitions, reason) in unsearched {
+        if !partitions.is_empty() {
+            let first = format::ids(&partitions[..partitions.len().min(20)]);
+            let count = format::counted(partitions.len(), "partition");
+            visit.cluster.missing().add_entries(format!("{what} of {count} ({first})"), &reason);
+        }
     }
     let mut ids = Vec::new();
     for record in &found.records {

@@ -194,6 +194,9 @@ impl Run for ConsumeArgs {
                 break;
             }
         }
+        if let Some(gaps) = fetcher.note_of_gaps() {
+            note(gaps);
+        }
         if is_export && fetcher.aborted_records() > 0 {
             note(format!("left out: {} of aborted transactions", counted(fetcher.aborted_records(), "record")));
         }

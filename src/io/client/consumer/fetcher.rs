@@ -1,15 +1,19 @@
 //! Fetches from the leaders of all partitions in parallel (`Fetcher`).
 
+mod stall;
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
-use bytes::Bytes;
 use host::clock::{Instant, monotonic};
 use host::task::{BoxFuture, JoinSet};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
 use kafka_protocol::messages::{FetchRequest, FetchResponse};
-use model::batch::{BatchError, Batches};
+use model::batch::{Batch, BatchError, Batches};
 use model::{ErrorCode, TopicName, TopicPartition, Uuid};
 use sorting::Collect as _;
 use wire::own_fields::{self, Scan, TaggedFields};
@@ -21,6 +25,7 @@ use crate::cluster::{self, Cluster, RETRY_INTERVAL};
 use crate::error::{self, ClientError};
 use crate::leaders::{self, EARLIEST, LATEST};
 use crate::protocol::topic_name;
+use stall::{Stall, Waits};
 
 /// Time that a leader waits for new records, in milliseconds.
 const MAX_WAIT_MS: i32 = 500;
@@ -28,11 +33,6 @@ const MAX_WAIT_MS: i32 = 500;
 const MAX_BYTES: i32 = 16 << 20;
 /// The default fetch size per partition.
 const MAX_PARTITION_BYTES: i32 = 4 << 20;
-/// If a partition returns this many empty responses in a row before its end offset is reached, compaction has probably
-/// removed its last records.
-const EMPTY_FETCHES: u32 = 3;
-/// The ListOffsets timestamp that requests the start of the local log (KIP-405).
-const EARLIEST_LOCAL: i64 = -4;
 
 /// Fetches records from partition leaders. Call [`Fetcher::next`] until it returns [`Progress::Ended`].
 pub struct Fetcher {
@@ -55,6 +55,9 @@ pub struct Fetcher {
     /// The position to reset to when the fetch offset is beyond the end of a partition.
     restart: Position,
     aborted_records: u64,
+    waits: Waits,
+    /// The last offsets of the partitions that have ended because compaction has left no batch there.
+    gaps: BTreeMap<TopicPartition, Range<i64>>,
 }
 
 /// The fetch state of a partition.
@@ -65,8 +68,9 @@ struct Partition {
     end_offset: Option<i64>,
     /// When fetches began to fail. Cleared by a successful fetch.
     failing_since: Option<Instant>,
-    /// The number of responses in a row that had no records although the log is readable up to `end_offset`.
-    empty_fetches: u32,
+    /// True if a batch that ends at `next_offset` has been read.
+    follows_batch: bool,
+    stall: Stall,
 }
 
 /// The state of a [`Fetcher`] after a response.
@@ -78,8 +82,12 @@ pub enum Progress {
     Ended,
 }
 
-/// A completed fetch: the leader's node id, and the connection with the response, or the error.
-struct Event(i32, Result<(Connection, FetchResponse), ClientError>);
+/// A completed fetch.
+struct Event {
+    leader: i32,
+    took: Duration,
+    outcome: Result<(Connection, FetchResponse), ClientError>,
+}
 
 impl Fetcher {
     /// Creates a fetcher that reads from the offsets in `starts` up to those in `ends`.
@@ -91,7 +99,7 @@ impl Fetcher {
     ) -> Self {
         let partition = |(partition, next_offset): (TopicPartition, i64)| {
             let end_offset = ends.as_ref().and_then(|ends| ends.get(&partition)).copied();
-            (partition, Partition { next_offset, end_offset, failing_since: None, empty_fetches: 0 })
+            (partition, Partition::new(next_offset, end_offset))
         };
         let partitions =
             starts.into_iter().map(partition).filter(|(_, partition)| !partition.has_ended()).collect_map();
@@ -109,6 +117,8 @@ impl Fetcher {
             is_stale: true,
             restart: Position::Latest,
             aborted_records: 0,
+            waits: Waits::default(),
+            gaps: BTreeMap::new(),
         }
     }
 
@@ -120,6 +130,12 @@ impl Fetcher {
     /// Tells the brokers that the records are only inspected, so that `ottla topic list` does not count a read.
     pub fn scanning(self) -> Self {
         Self { request_fields: own_fields::request::<Scan>(), ..self }
+    }
+
+    /// Ends a partition as soon as its last offsets look like a gap that compaction has left, instead of asking for
+    /// some more seconds. Use it for a read that has only a few seconds itself.
+    pub fn hurried(self) -> Self {
+        Self { waits: Waits { before_ending: Duration::ZERO, ..self.waits }, ..self }
     }
 
     /// Stops fetching the partitions for which `is_needed` returns false.
@@ -150,10 +166,7 @@ impl Fetcher {
     /// Replaces the set of partitions to fetch. Each is read from its offset in `positions`, with no end offset.
     /// Discards all in-flight fetches.
     pub fn seek(&mut self, positions: &BTreeMap<TopicPartition, i64>) {
-        let partition = |(key, offset): (&TopicPartition, &i64)| {
-            (key.clone(), Partition { next_offset: *offset, end_offset: None, failing_since: None, empty_fetches: 0 })
-        };
-        self.partitions = positions.iter().map(partition).collect_map();
+        self.partitions = positions.iter().map(|(key, at)| (key.clone(), Partition::new(*at, None))).collect_map();
         self.tasks = JoinSet::new();
         self.busy.clear();
         self.is_stale = true;
@@ -163,6 +176,7 @@ impl Fetcher {
     ///
     /// # Errors
     /// The client is not authorized, records are corrupt, or the fetches of a partition have failed for two minutes.
+    /// Before a partition's end offset, empty responses for two minutes are an error too.
     pub async fn next(&mut self, mut visit: impl FnMut(ConsumedRecord<'_>)) -> Result<Progress, ClientError> {
         for fetched in self.next_response().await?.unwrap_or_default() {
             self.aborted_records += fetched.visit(&mut visit)?;
@@ -187,12 +201,12 @@ impl Fetcher {
             host::task::sleep(RETRY_INTERVAL).await;
             return Ok(Some(Vec::new()));
         };
-        let Event(leader, response) = event.map_err(|error| ClientError::Connection(error.to_string()))?;
+        let Event { leader, took, outcome } = event.map_err(|error| ClientError::Connection(error.to_string()))?;
         self.busy.remove(&leader);
-        let fetched = match response {
+        let fetched = match outcome {
             Ok((connection, response)) => {
                 self.idle.insert(leader, connection);
-                self.accept(leader, response).await?
+                self.accept(leader, response, took).await?
             }
             Err(error) => {
                 self.retry(self.led_by(leader), error)?;
@@ -234,6 +248,7 @@ impl Fetcher {
             let is_retry =
                 self.partitions.iter().any(|(key, it)| it.failing_since.is_some() && self.leader(key) == leader);
             let timeout = self.cluster.patience.for_response() + Duration::from_millis(MAX_WAIT_MS as u64);
+            let started = monotonic();
             // Back off and connect inside the task, so that fetches from other leaders are not delayed.
             let fetch = async move {
                 if is_retry {
@@ -241,9 +256,16 @@ impl Fetcher {
                 }
                 let mut connection: Connection = connection.await?;
                 let response = cluster::call(&mut connection, &request, timeout).await?;
+                if first_base_offset(&response).is_none() {
+                    // A broker may send an empty response at once, instead of letting the fetch wait.
+                    host::task::sleep_until(started.plus(RETRY_INTERVAL)).await;
+                }
                 Ok((connection, response))
             };
-            self.tasks.spawn(async move { Event(leader, fetch.await) });
+            self.tasks.spawn(async move {
+                let outcome = fetch.await;
+                Event { leader, took: monotonic().duration_since(started), outcome }
+            });
         }
         Ok(())
     }
@@ -297,7 +319,14 @@ impl Fetcher {
     }
 
     /// Advances the fetch offsets of the partitions in a response, and returns their records.
-    async fn accept(&mut self, leader: i32, response: FetchResponse) -> Result<Vec<Fetched>, ClientError> {
+    async fn accept(
+        &mut self,
+        leader: i32,
+        response: FetchResponse,
+        took: Duration,
+    ) -> Result<Vec<Fetched>, ClientError> {
+        // A quota withholds the whole response, and the broker says how long that lasts. That is no stall.
+        let is_withheld = response.throttle_time_ms > 0 && response.responses.is_empty();
         error::check(response.error_code, None).or_else(|error| self.retry(self.led_by(leader), error))?;
         let topics = response.responses.into_iter().flat_map(|topic| {
             let name = self.name(&topic);
@@ -307,8 +336,9 @@ impl Fetcher {
                 .map(move |data| (TopicPartition::new(name.clone(), data.partition_index), data))
         });
         let responses: Vec<(TopicPartition, PartitionData)> = topics.collect();
-        let is_empty = responses.iter().all(|(_, data)| data.records.as_ref().is_none_or(Bytes::is_empty));
-        let (mut fetched, mut stuck) = (Vec::new(), Vec::new());
+        let mut fetched = Vec::new();
+        let mut readable = BTreeSet::new();
+        let mut has_advanced = false;
         for (key, data) in responses {
             if data.error_code == ErrorCode::OffsetOutOfRange.code() {
                 self.reset(&key).await?;
@@ -332,11 +362,11 @@ impl Fetcher {
                 }
             }
             let readable_end = if self.is_read_committed { data.last_stable_offset } else { data.high_watermark };
-            let is_stuck = is_empty && partition.end_offset.is_some_and(|end| end <= readable_end);
-            partition.empty_fetches = if is_stuck { partition.empty_fetches + 1 } else { 0 };
-            if partition.empty_fetches >= EMPTY_FETCHES {
-                partition.empty_fetches = 0;
-                stuck.push(key.clone());
+            if partition.next_offset > start {
+                partition.follows_batch = true;
+                has_advanced = true;
+            } else if partition.end_offset.is_some_and(|end| end <= readable_end) {
+                readable.insert(key.clone());
             }
             let end = partition.end_offset.unwrap_or(i64::MAX);
             if partition.has_ended() {
@@ -344,25 +374,17 @@ impl Fetcher {
             }
             fetched.push(Fetched { partition: key, range: start..end, records, aborted });
         }
-        self.end_compacted(&stuck).await;
-        Ok(fetched)
-    }
-
-    /// Stops reading the `stuck` partitions, whose fetches stay empty although the end offset is not reached. We assume
-    /// that compaction has removed their last records. A partition whose fetch offset is in remote storage is kept,
-    /// because there an empty response can also mean that a quota is delaying the read (KIP-956).
-    async fn end_compacted(&mut self, stuck: &[TopicPartition]) {
-        let local_starts = leaders::list_offsets(&mut self.cluster, &leaders::at(stuck, EARLIEST_LOCAL), false).await;
-        for (key, local_start) in local_starts.unwrap_or_default() {
-            let is_local = |partition: &Partition| match local_start {
-                Ok(start) => partition.next_offset >= start,
-                // The broker has no remote storage.
-                Err(error) => error.is(ErrorCode::UnsupportedVersion),
-            };
-            if self.partitions.get(&key).is_some_and(is_local) {
-                self.partitions.remove(&key);
+        if has_advanced {
+            // The other partitions may be empty only because the response had no room for them.
+            for (key, partition) in &mut self.partitions {
+                if partition.stall.has_begun() && self.leaders.get(key) == Some(&leader) {
+                    partition.stall = Stall::default();
+                }
             }
+        } else if !is_withheld {
+            self.on_empty(leader, took, &readable).await?;
         }
+        Ok(fetched)
     }
 
     /// Returns the name of a topic. From Fetch v13 on, responses carry only the topic id.
@@ -395,7 +417,10 @@ impl Fetcher {
             }
         }
         if let (Some(partition), [start, end]) = (self.partitions.get_mut(key), bounds.as_slice()) {
-            partition.next_offset = partition.next_offset.min(*end).max(*start);
+            let offset = partition.next_offset.min(*end).max(*start);
+            if is_too_high || offset != partition.next_offset {
+                *partition = Partition::new(offset, partition.end_offset);
+            }
             if partition.has_ended() {
                 self.partitions.remove(key);
             }
@@ -430,73 +455,22 @@ impl Fetcher {
 }
 
 impl Partition {
+    fn new(next_offset: i64, end_offset: Option<i64>) -> Self {
+        Self { next_offset, end_offset, failing_since: None, follows_batch: false, stall: Stall::default() }
+    }
+
     fn has_ended(&self) -> bool {
         self.end_offset.is_some_and(|end| self.next_offset >= end)
     }
+
+    /// Returns the offsets that are left to read; `None` if the read has no end.
+    fn unread(&self) -> Option<Range<i64>> {
+        Some(self.next_offset..self.end_offset?)
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use kafka_protocol::messages::ListOffsetsResponse;
-    use kafka_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
-    use wire::ApiKey;
-
-    use super::*;
-    use crate::mock::{Respond, encode, mock};
-
-    /// Returns a fetcher of two partitions. Partition 0 always fails with a retriable error.
-    async fn partly_failing() -> Fetcher {
-        let respond: Respond = |_, version| {
-            let failing = PartitionData::default().with_error_code(ErrorCode::KafkaStorageError.code());
-            let healthy = PartitionData::default().with_partition_index(1);
-            let topic = FetchableTopicResponse::default().with_partitions(vec![failing, healthy]);
-            encode(&FetchResponse::default().with_responses(vec![topic]), version)
-        };
-        let starts = [0, 1].map(|index: i32| (TopicPartition::new("orders", index), 0));
-        Fetcher::new(mock(&[1, 1], respond).await, BTreeMap::from(starts), None, false)
-    }
-
-    /// Responds like a leader whose local log starts at `LOCAL_START`, and which sends no records.
-    fn without_records<const LOCAL_START: i64>(key: ApiKey, version: i16) -> Vec<u8> {
-        if key == ApiKey::ListOffsets {
-            let partitions = vec![ListOffsetsPartitionResponse::default().with_offset(LOCAL_START)];
-            let topic = ListOffsetsTopicResponse::default().with_name(topic_name("orders")).with_partitions(partitions);
-            return encode(&ListOffsetsResponse::default().with_topics(vec![topic]), version);
-        }
-        let partitions = vec![PartitionData::default().with_high_watermark(20)];
-        let topic = FetchableTopicResponse::default().with_partitions(partitions);
-        encode(&FetchResponse::default().with_responses(vec![topic]), version)
-    }
-
-    #[tokio::test]
-    async fn empty_fetches_end_a_partition_only_in_its_local_log() {
-        let cases: [(Respond, bool); 2] = [(without_records::<0>, true), (without_records::<18>, false)];
-        for (respond, should_end) in cases {
-            let at = |offset| BTreeMap::from([(TopicPartition::new("orders", 0), offset)]);
-            let mut fetcher = Fetcher::new(mock(&[1], respond).await, at(2), Some(at(20)), false);
-            assert_eq!(fetcher.next(|_| {}).await.unwrap(), Progress::Continues);
-            for _ in 0..EMPTY_FETCHES * 3 {
-                fetcher.next(|_| {}).await.unwrap();
-            }
-            assert_eq!(fetcher.partitions.is_empty(), should_end);
-        }
-    }
-
-    #[tokio::test]
-    async fn a_failing_partition_is_retried_after_a_backoff() {
-        let mut fetcher = partly_failing().await;
-        let started = monotonic();
-        for _ in 0..6 {
-            fetcher.next(|_| {}).await.unwrap();
-        }
-        assert!(monotonic() >= started.plus(RETRY_INTERVAL * 5));
-    }
-
-    #[tokio::test]
-    async fn a_healthy_partition_does_not_reset_the_retry_timeout_of_another() {
-        let mut fetcher = partly_failing().await;
-        fetcher.next(|_| {}).await.unwrap();
-        let failing: Vec<bool> = fetcher.partitions.values().map(|it| it.failing_since.is_some()).collect();
-        assert_eq!(failing, [true, false]);
-    }
+/// Returns the base offset of the first whole batch in a response.
+fn first_base_offset(response: &FetchResponse) -> Option<i64> {
+    let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+    partitions.find_map(|data| Some(Batch::first(data.records.as_ref()?).ok()?.base_offset().0))
 }

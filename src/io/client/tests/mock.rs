@@ -1,5 +1,6 @@
 //! A mock broker, for tests of failures that are hard to bring about in a real cluster.
 
+use std::cell::RefCell;
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 
@@ -7,8 +8,8 @@ use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
-use kafka_protocol::messages::{ApiVersionsResponse, BrokerId, MetadataResponse, ResponseHeader};
-use kafka_protocol::protocol::{Encodable, HeaderVersion};
+use kafka_protocol::messages::{ApiVersionsResponse, BrokerId, MetadataResponse, RequestHeader, ResponseHeader};
+use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion};
 use wire::ApiKey;
 
 use crate::ChannelBuilder;
@@ -62,6 +63,18 @@ fn listen(listener: TcpListener, metadata: MetadataResponse, newest: &'static [(
     host::task::spawn_thread("broker", accept).unwrap();
 }
 
+thread_local! {
+    /// The request that this connection's thread is answering.
+    static REQUEST: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Decodes the request that a [`Respond`] function is answering.
+pub fn request<R: Decodable + HeaderVersion>(version: i16) -> R {
+    let mut bytes = bytes::Bytes::from(REQUEST.with_borrow(Vec::clone));
+    RequestHeader::decode(&mut bytes, R::header_version(version)).unwrap();
+    R::decode(&mut bytes, version).unwrap()
+}
+
 /// Encodes a response with its header.
 pub fn encode<R: Encodable + HeaderVersion>(response: &R, version: i16) -> Vec<u8> {
     let mut bytes = bytes::BytesMut::new();
@@ -89,7 +102,10 @@ fn serve(
                 encode(&ApiVersionsResponse::default().with_api_keys(apis.collect()), version)
             }
             ApiKey::Metadata => encode(metadata, version),
-            key => respond(key, version),
+            key => {
+                REQUEST.set(request.clone());
+                respond(key, version)
+            }
         };
         let (length, correlation_id) = ((response.len() as u32).to_be_bytes(), &request[4..8]);
         stream.write_all(&[&length[..], correlation_id, &response[4..]].concat())?;

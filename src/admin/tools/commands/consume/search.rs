@@ -104,6 +104,8 @@ pub struct SearchResult {
     pub is_timed_out: bool,
     /// The partitions that could not be searched.
     pub unavailable: Vec<i32>,
+    /// The partitions whose leaders were sending empty responses when the time was up.
+    pub stalled: Vec<i32>,
     /// The number of offsets that were passed over because the search started at a time. Records among them are missed
     /// if they are older than that time. A search from [`Position::Latest`] reads them.
     pub passed_over: i64,
@@ -208,7 +210,7 @@ pub async fn search<T>(
         };
         let mut next: Offsets = reached.iter().zip(limits.values()).map(step).collect_map();
         let (from, to) = if search.is_forward { (&reached, &next) } else { (&next, &reached) };
-        let mut fetcher = Fetcher::new(cluster, from.clone(), Some(to.clone()), false).scanning();
+        let mut fetcher = Fetcher::new(cluster, from.clone(), Some(to.clone()), false).scanning().hurried();
         let (tally_before, mut cut_short) = (sieve.tally.clone(), BTreeSet::new());
         let mut visit = |record: ConsumedRecord<'_>| {
             // Check the deadline here too: decoding one response may take longer than the whole search is allowed.
@@ -229,6 +231,7 @@ pub async fn search<T>(
             progress?;
             unread = fetcher.positions();
         }
+        found.stalled = fetcher.stalled().map(|stalled| stalled.partition.0).collect();
         cluster = fetcher.into_cluster();
         // If the filter needed schemas that were not loaded yet, load them and read the same offsets again. If the time
         // is up, the next page reads them.

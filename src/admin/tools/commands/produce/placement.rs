@@ -217,7 +217,8 @@ async fn read_keys(cluster: &mut Cluster, outline: &TopicOutline) -> Result<Samp
     // The two ranges overlap in a short partition.
     let mut seen = BTreeSet::new();
     for from in [oldest, newest] {
-        let mut fetcher = Fetcher::new(reader, from, Some(ends.clone()), false).with_max_partition_bytes(FETCH_BYTES);
+        let mut fetcher =
+            Fetcher::new(reader, from, Some(ends.clone()), false).with_max_partition_bytes(FETCH_BYTES).hurried();
         // Count records instead of offsets, because compaction leaves gaps.
         let mut counts = BTreeMap::<i32, i64>::new();
         let mut progress = Progress::Continues;

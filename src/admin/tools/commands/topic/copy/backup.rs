@@ -129,6 +129,6 @@ async fn save(
     outline.schemas = scan.finish(registry, &mut transfer.warnings).await?;
     let records = partitions.iter().map(|partition| partition.records).sum();
     transfer.topics.push(TransferredTopic { records, is_complete: true, has_source_grown: reader.has_grown, ..entry });
-    transfer.warnings.extend(reader.warning());
+    transfer.warnings.extend(reader.warnings());
     Ok(StoredTopic { outline, partitions })
 }

@@ -107,7 +107,7 @@ pub async fn run(
             Ok(()) => job.run(cluster, &plan, &mut entry, &mut signals).await,
             Err(error) => Err(error),
         };
-        transfer.warnings.extend(job.reader.warning());
+        transfer.warnings.extend(job.reader.warnings());
         transfer.topics.push(entry);
         if let Err(error) = result {
             transfer.warnings.extend(not_started(cluster, &jobs));

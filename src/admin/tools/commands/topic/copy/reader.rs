@@ -93,11 +93,16 @@ impl Reader {
     }
 
     /// Returns what the user should know about a read that has ended.
-    pub fn warning(&self) -> Option<String> {
-        if self.expired.is_empty() {
-            return None;
+    pub fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if !self.expired.is_empty() {
+            let partitions = first_few(&self.expired);
+            warnings.push(format!("the source deleted the oldest records of {partitions} before they were read"));
         }
-        Some(format!("the source deleted the oldest records of {} before they were read", first_few(&self.expired)))
+        if let Origin::Cluster(fetcher, _) = &self.origin {
+            warnings.extend(fetcher.note_of_gaps());
+        }
+        warnings
     }
 
     /// Returns the next batches of some partition, or `None` at the end.
