@@ -32,7 +32,7 @@ pub const BUGS: &[Bug] = &[
         file: TRANSITIONS,
         sound: "(_, Found::InTier) =>",
         broken: "(_, Found::InTier) if PLANTED => Stage::Source { tail: crate::TailSearch::new(Offset(0)..Offset(0))\
-                 .finish(), empty_reads: 0 }, (_, Found::InTier) =>",
+                 .finish(), silence: None }, (_, Found::InTier) =>",
         finder: HISTORIES,
     },
     Bug {

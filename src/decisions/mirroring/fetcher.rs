@@ -176,7 +176,10 @@ impl Fetcher {
             (ReadOutcome::Answered(mut answers), _) => {
                 let has_batches = answers.values().any(|fetched| Batch::first(&fetched.records).is_ok());
                 for (at, (ticket, offset, _)) in read.wanted.iter().enumerate() {
-                    let fetched = answers.remove(&ticket.key).unwrap_or_default();
+                    let Some(fetched) = answers.remove(&ticket.key) else {
+                        self.apply_if_current(*ticket, Event::ReadFailed("the source does not answer for it"), inputs);
+                        continue;
+                    };
                     let is_empty = fetched.error == 0 && Batch::first(&fetched.records).is_err();
                     // Only the first partition with records is sure to get a batch, so ask for the others again. Kafka
                     // reserves that batch for a read of remote storage even if the read times out. So even a response

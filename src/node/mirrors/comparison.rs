@@ -44,6 +44,8 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// A comparison fails if the source's quota lets no response through for this long. A batch that is larger than the
 /// quota allows is never sent, and the other replicas must get their turn.
 const MAX_THROTTLED_MS: u64 = 30_000;
+/// A comparison fails if the source's responses are empty for this long, although it has records at the offset.
+const MAX_SILENCE_MS: u64 = 10_000;
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Why a comparison has ended early. It is tried again.
@@ -289,7 +291,20 @@ impl SourceLog {
         Ok(())
     }
 
+    /// Fetches until the source sends records, or has none to send. A busy source must not make a comparison of hours
+    /// start over.
     async fn fetch(&mut self, offset: Offset, bytes: usize) -> Result<Fetched, ComparisonError> {
+        let asked_at = monotonic();
+        loop {
+            let fetched = self.fetch_once(offset, bytes).await?;
+            let is_silent = fetched.records.is_empty() && fetched.high_watermark > offset;
+            if !is_silent || asked_at.elapsed_ms() >= MAX_SILENCE_MS {
+                return Ok(fetched);
+            }
+        }
+    }
+
+    async fn fetch_once(&mut self, offset: Offset, bytes: usize) -> Result<Fetched, ComparisonError> {
         let wanted = [(&self.route, offset, bytes)];
         let asked_at = monotonic();
         let mut answers = loop {

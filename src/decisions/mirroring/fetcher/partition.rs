@@ -5,6 +5,7 @@
 //!  Probing   --accepted-----------> Comparing
 //!  Comparing --fits---------------> Copying, or first Unmarking if the copy had diverged
 //!  Copying   --records------------> (Preparing) --> Appending --> Copying
+//!  Copying   --records, and the comparison was put off--> Probing
 //!
 //!  Probing, Comparing, Copying --refused--> Locating
 //!  Locating  --source has deleted the next records--> Probing, at the source's log start
@@ -23,7 +24,8 @@
 //! |---|---|---|
 //! | equal | goes on | goes on |
 //! | different | fails | stays failed |
-//! | not comparable: compacted, expired or unreadable | goes on | stays failed |
+//! | not comparable: compacted or expired | goes on | stays failed |
+//! | not sent: the source answers with an error, or with nothing | waits | stays failed |
 
 use std::mem::discriminant;
 use std::ops::Range;
@@ -39,29 +41,21 @@ use crate::{Fit, Misfit, Tail, has_gaps};
 const FAILURE_PAUSE_MS: i64 = 10_000;
 /// How long a partition rests after its fetched records were discarded because a disk in this cluster is full.
 const ROOM_PAUSE_MS: i64 = 5_000;
-/// We stop comparing a partition's last records after this many responses without any of them. A source sends such
-/// responses while its remote storage does not answer.
-const MAX_EMPTY_READS: usize = 3;
+/// The comparison of an idle, compacted partition is put off if the source has sent nothing for this long.
+const MAX_IDLE_SILENCE_MS: i64 = 10_000;
 /// A comparison that holds up new records for longer than this is shown as the partition's problem.
 const MAX_UNREPORTED_MS: i64 = 2_000;
 /// How long a broker of the source may lead in an outdated epoch before we assume that the source was restored to an
 /// older state. The broker may instead be cut off from its cluster. But by default its controller then fences it after
 /// nine seconds, and from then on we can detect that it is cut off.
 const MAX_OUTDATED_MS: i64 = 10_000;
-/// The errors which say that this broker of the source does not lead the partition, or does not know that yet.
-const NOT_LEADING: [ErrorCode; 6] = [
-    ErrorCode::NotLeaderOrFollower,
-    ErrorCode::FencedLeaderEpoch,
-    ErrorCode::UnknownLeaderEpoch,
-    ErrorCode::UnknownTopicOrPartition,
-    ErrorCode::UnknownTopicId,
-    ErrorCode::InconsistentTopicId,
-];
 
 const COMPARING: &str = "it waits until its last records are compared with the source's, which --throttle and the \
                          source's quota slow down";
 const IN_TIER: &str = "it waits for its last records from this cluster's remote storage, to compare them with the \
                        source's";
+const SILENT: &str = "it waits for the source to send the last copied records, to compare them; the source's disk or \
+                      remote storage may be slow";
 const DEPOSED: &str = "the source names a leader that was replaced";
 const UNANSWERED: &str = "the source sends no record where the copy ends";
 
@@ -119,7 +113,14 @@ struct Check {
 enum Stage {
     Disk,
     Tier { failures: usize },
-    Source { tail: Tail, empty_reads: usize },
+    Source { tail: Tail, silence: Option<Silence> },
+}
+
+/// A series of empty responses, although the source's high watermark is above the offset that we ask for.
+#[derive(Clone, Copy, Debug)]
+struct Silence {
+    first_at: Timestamp,
+    last_at: Timestamp,
 }
 
 pub(super) enum Event<'a> {
@@ -160,13 +161,15 @@ pub(super) struct Partition {
     /// Since when the source's broker has led the partition in an older leader epoch than the copy has, without any
     /// sign that this broker is cut off from its cluster.
     outdated_since: Option<Timestamp>,
+    /// True if the last records must still be compared before anything is appended. See [`Partition::on_silence`].
+    is_comparison_put_off: bool,
 }
 
 impl Partition {
     pub fn new(leaders: Leaders) -> Self {
         let position = Position { log_end: Offset::NONE, from: Offset::NONE, last_epoch: None };
         let state = State::Resting { until: Timestamp(i64::MIN) };
-        Self { state, turn: 0, is_retry: false, leaders, position, outdated_since: None }
+        Self { state, turn: 0, is_retry: false, leaders, position, outdated_since: None, is_comparison_put_off: false }
     }
 
     pub fn on(&mut self, event: Event<'_>, cx: &mut Context<'_>) {
@@ -191,6 +194,7 @@ impl Partition {
 
             (State::Copying { .. }, Event::Fetched(fetched)) => match self.on_refusal(&fetched, cx) {
                 Some(state) => state,
+                None if self.is_comparison_put_off && !fetched.records.is_empty() => self.probe(cx.position(), cx),
                 None => self.copy(fetched, cx),
             },
             (State::Copying { start: Some(start) }, Event::Tick) => State::Copying { start: cx.follow_start(start) },
@@ -247,6 +251,7 @@ impl Partition {
             "a copy that skips should claim no leader epoch at its new start"
         );
         self.position = position;
+        self.is_comparison_put_off = false;
         self.is_retry = cx.copies.has_diverged(cx.key);
         cx.change = Some(SessionChange::Begin(position));
         cx.effects.push(Effect::Unproven);
@@ -326,7 +331,7 @@ impl Partition {
 
     fn on_found(&mut self, mut check: Check, found: Found, cx: &mut Context<'_>) -> State {
         check.stage = match (check.stage, found) {
-            (_, Found::Tail(tail)) => Stage::Source { tail, empty_reads: 0 },
+            (_, Found::Tail(tail)) => Stage::Source { tail, silence: None },
             (_, Found::InTier) => Stage::Tier { failures: 0 },
             (Stage::Tier { failures }, Found::TierFailed(error)) => {
                 cx.effects.push(Effect::Problem(Some(format!("{IN_TIER}: {error}"))));
@@ -339,18 +344,53 @@ impl Partition {
     }
 
     fn on_read(&mut self, mut check: Check, fetched: &Fetched, cx: &mut Context<'_>) -> State {
-        // The new leader can compare the records, so do not go on without a comparison.
-        if NOT_LEADING.iter().any(|error| error.code() == fetched.error) {
+        // The source's log does not have the offset. Any other error says nothing about the records.
+        if fetched.error == ErrorCode::OffsetOutOfRange.code() {
+            return self.conclude(check, None, cx);
+        }
+        if fetched.error != 0 {
             return cx.rest(Obstacle::of_code(fetched.error));
         }
-        let Stage::Source { tail, empty_reads } = &mut check.stage else { return State::Comparing(check) };
+        let Stage::Source { tail, silence } = &mut check.stage else { return State::Comparing(check) };
         let asked = tail.next_offset();
-        let is_readable = fetched.error == 0 && tail.compare(&fetched.records).is_ok();
-        *empty_reads = if tail.next_offset() == asked { *empty_reads + 1 } else { 0 };
-        if is_readable && tail.next_offset().is_some() && *empty_reads < MAX_EMPTY_READS {
+        let compared = tail.compare(&fetched.records);
+        let Some(next) = tail.next_offset() else { return self.conclude(check, None, cx) };
+        if let Err(error) = compared {
+            return cx.hinder(&format!("the source sends a damaged batch at offset {next}: {error}"));
+        }
+        if Some(next) != asked {
+            *silence = None;
             return State::Comparing(check);
         }
-        self.conclude(check, None, cx)
+        if fetched.high_watermark <= next {
+            check.is_committed = false;
+            return self.conclude(check, None, cx);
+        }
+        let first_at = silence.map_or(cx.now, |silence| silence.first_at);
+        *silence = Some(Silence { first_at, last_at: cx.now });
+        self.on_silence(check, cx.now.ms_since(first_at), cx)
+    }
+
+    /// Handles a source that has sent nothing for `silent_ms`. The partition goes on asking, and shows why it waits.
+    ///
+    /// Kafka's cleaner may have removed the last batches of a log, and then no fetch gets any. So an idle, compacted
+    /// partition counts as fitting after a while, or it could never be promoted. That cannot splice the copy, because
+    /// the comparison is only put off: it starts again when the source has a new batch, which then shows the gap.
+    fn on_silence(&mut self, mut check: Check, silent_ms: i64, cx: &mut Context<'_>) -> State {
+        if check.is_idle && cx.copies.is_compacted(cx.key) {
+            if silent_ms < MAX_IDLE_SILENCE_MS {
+                return State::Comparing(check);
+            }
+            self.is_comparison_put_off = true;
+            return self.conclude(check, None, cx);
+        }
+        if silent_ms >= MAX_UNREPORTED_MS {
+            // This may last for hours, and must not slow down the other partitions that have new records.
+            check.lane = Lane::Background;
+            check.is_reported = true;
+            cx.effects.push(Effect::Problem(Some(SILENT.to_owned())));
+        }
+        State::Comparing(check)
     }
 
     /// Ends a comparison with what it has shown so far. `fetched` is a response that may be appended if the copy fits.
@@ -538,7 +578,9 @@ impl Partition {
     pub fn need(&self) -> Option<(Lane, Need)> {
         match &self.state {
             State::Comparing(check) => Some((check.lane, check.need()?)),
-            State::Seeking { offset, lane } => Some((*lane, Need::Source { offset: *offset, bytes: 1 })),
+            State::Seeking { offset, lane } => {
+                Some((*lane, Need::Source { offset: *offset, bytes: 1, empty_at: None }))
+            }
             _ => None,
         }
     }
@@ -573,7 +615,10 @@ impl Check {
         Some(match &self.stage {
             Stage::Disk => Need::Disk(offsets),
             Stage::Tier { failures } => Need::Tier { offsets, failures: *failures },
-            Stage::Source { tail, .. } => Need::Source { offset: tail.next_offset()?, bytes: tail.size_bytes() },
+            Stage::Source { tail, silence } => {
+                let empty_at = silence.map(|silence| silence.last_at);
+                Need::Source { offset: tail.next_offset()?, bytes: tail.size_bytes(), empty_at }
+            }
         })
     }
 

@@ -88,8 +88,16 @@ pub enum ReadOutcome {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Need {
     Disk(Range<Offset>),
-    Tier { offsets: Range<Offset>, failures: usize },
-    Source { offset: Offset, bytes: usize },
+    Tier {
+        offsets: Range<Offset>,
+        failures: usize,
+    },
+    /// `empty_at` is the time of the last read, if it has brought no records.
+    Source {
+        offset: Offset,
+        bytes: usize,
+        empty_at: Option<Timestamp>,
+    },
 }
 
 /// Whether we go on waiting for the source's quota.
@@ -127,7 +135,7 @@ impl Schedule {
                 match need.clone() {
                     Need::Disk(offsets) => on_disk.push((*ticket, offsets)),
                     Need::Tier { offsets, failures } => in_tier.push((failures, (*ticket, offsets))),
-                    Need::Source { offset, bytes } => at_source.push((*ticket, offset, bytes)),
+                    Need::Source { offset, bytes, empty_at } => at_source.push((*ticket, offset, bytes, empty_at)),
                 }
             }
             on_disk.truncate(MAX_DISK_SEARCHES);
@@ -151,7 +159,14 @@ impl Schedule {
 
     /// Plans a read. One large batch can make the source's quota withhold a whole response, so the smallest come first.
     /// Retries come last. They return every ten seconds, and could otherwise use up a throttle for ever.
-    fn read(&mut self, lane: Lane, mut waiting: Vec<(Ticket, Offset, usize)>, retries: &BTreeSet<Key>) -> Option<Job> {
+    ///
+    /// Only the first partition is sure to be served. So one that has just got nothing goes behind all others.
+    fn read(
+        &mut self,
+        lane: Lane,
+        mut waiting: Vec<(Ticket, Offset, usize, Option<Timestamp>)>,
+        retries: &BTreeSet<Key>,
+    ) -> Option<Job> {
         if self.running.contains(&(lane, Place::Source)) {
             return None;
         }
@@ -160,11 +175,11 @@ impl Schedule {
             self.withheld_since.remove(&lane);
             return None;
         }
-        waiting.order_by_key(|(ticket, _, bytes)| (retries.contains(&ticket.key), *bytes));
+        waiting.order_by_key(|(ticket, _, bytes, empty_at)| (*empty_at, retries.contains(&ticket.key), *bytes));
         waiting.truncate(self.read_limits.get(&lane).copied().unwrap_or(MAX_READ_PARTITIONS));
         let mut wanted = Vec::new();
         let mut total_bytes = 0;
-        for (ticket, offset, bytes) in waiting {
+        for (ticket, offset, bytes, _) in waiting {
             total_bytes += bytes;
             if total_bytes > MAX_READ_BYTES && !wanted.is_empty() {
                 break;

@@ -4,10 +4,8 @@ mod histories;
 mod logs;
 mod world;
 
-use std::collections::BTreeMap;
-
 use expect_test::{Expect, expect};
-use model::Offset;
+use model::{ErrorCode, Offset};
 
 use super::{Fetched, Lane, Place, ReadOutcome};
 use logs::Source;
@@ -48,6 +46,13 @@ impl World {
     fn go_on(&mut self, stuck: impl Fn(&Work) -> bool) {
         self.look_up(11_000);
         self.run(stuck);
+    }
+
+    /// Lets time pass, and ends the running read of the source with this answer for each partition.
+    fn answer_after(&mut self, ms: i64, answer: &Fetched) {
+        self.now = self.now.plus_ms(ms);
+        let answers = (0..self.sources.len()).map(|index| (key(index), answer.clone())).collect();
+        self.end_read(self.find(Place::Source), ReadOutcome::Answered(answers));
     }
 
     fn find(&self, place: Place) -> usize {
@@ -349,29 +354,111 @@ fn a_read_that_the_quota_withholds_is_given_up_only_if_nothing_else_uses_the_quo
     "#]]);
 }
 
-#[test]
-fn a_healthy_copy_goes_on_after_three_empty_answers() {
+/// Returns an answer without records.
+fn nothing_below(high_watermark: i64) -> Fetched {
+    Fetched { high_watermark: Offset(high_watermark), ..Fetched::default() }
+}
+
+/// Returns a world whose source was restored and has grown beyond the copy. The comparison is waiting for the source.
+fn comparing_a_restored_source() -> World {
     let mut world = World::copied(1);
-    world.reconnect(world.sources.clone());
+    world.roll_back();
+    world.write(0, false);
+    world.write(0, false);
     world.go_on(|work| is_at(work, Place::Source));
-    for _ in 0..3 {
-        world.end_read(world.find(Place::Source), ReadOutcome::Answered(BTreeMap::new()));
+    world.transcript.clear();
+    world
+}
+
+#[test]
+fn a_comparison_waits_and_says_so_for_as_long_as_the_source_sends_nothing() {
+    let mut world = comparing_a_restored_source();
+    for ms in [500, 500, 500, 500, 500, 3_600_000] {
+        world.answer_after(ms, &nothing_below(4));
+        world.run(|work| is_at(work, Place::Source));
     }
     world.run(|_| false);
     world.check(expect![[r#"
-        0 is unproven
-        [0] Background: read Disk
-        0 has no problem
+        [0] Urgent: read Source
+        [0] Urgent: read Source
+        [0] Urgent: read Source
+        [0] Urgent: read Source
+        0 shows: it waits until its last records are compared with the source's, which --throttle and the source's quota slow down
         [0] Background: read Source
+        0 shows: it waits for the source to send the last copied records, to compare them; the source's disk or remote storage may be slow
+        [0] Background: read Source
+        0 shows: it waits for the source to send the last copied records, to compare them; the source's disk or remote storage may be slow
+        0 is marked at 3
+        0 fails: OtherRecords
+    "#]]);
+}
+
+#[test]
+fn a_comparison_starts_over_after_an_error_a_damaged_batch_or_no_answer() {
+    let mut damaged = World::copied(1).sources[0].batches[1].to_vec();
+    *damaged.last_mut().unwrap() ^= 1;
+    let cases = [
+        (Some(Fetched { error: ErrorCode::KafkaStorageError.code(), ..Fetched::default() }), "KAFKA_STORAGE_ERROR"),
+        (Some(Fetched { error: ErrorCode::UnknownServerError.code(), ..Fetched::default() }), "UNKNOWN_SERVER_ERROR"),
+        (Some(Fetched { records: damaged.into(), ..nothing_below(4) }), "a damaged batch at offset 2"),
+        (Some(nothing_below(2)), "high watermark is still below"),
+        (None, "does not answer"),
+    ];
+    for (answer, problem) in cases {
+        let mut world = comparing_a_restored_source();
+        let answers = answer.into_iter().map(|answer| (key(0), answer)).collect();
+        world.end_read(world.find(Place::Source), ReadOutcome::Answered(answers));
+        assert!(
+            world.transcript.starts_with("0 rests: ") && world.transcript.contains(problem),
+            "{}",
+            world.transcript
+        );
+        world.go_on(|_| false);
+        assert_eq!(world.transcript.lines().last(), Some("0 fails: OtherRecords"), "{problem}");
+    }
+}
+
+#[test]
+fn a_healthy_copy_goes_on_if_its_last_records_expire_during_the_comparison() {
+    let mut world = World::copied(1);
+    world.reconnect(world.sources.clone());
+    world.write(0, false);
+    world.go_on(|work| is_at(work, Place::Source));
+    world.sources[0].expire(Offset(2));
+    world.run(|_| false);
+    assert_eq!(world.copies.0[0].offsets, Offset(2)..Offset(3));
+}
+
+#[test]
+fn an_idle_log_without_its_last_batch_fits_and_is_compared_again_before_the_next_append() {
+    let mut world = World::copied(1);
+    world.sources[0].batches.pop();
+    world.reconnect(world.sources.clone());
+    world.go_on(|work| is_at(work, Place::Source));
+    world.transcript.clear();
+    for ms in [500, 5_000, 5_000] {
+        world.answer_after(ms, &nothing_below(2));
+    }
+    world.run(|_| false);
+    world.check(expect![[r#"
         [0] Background: read Source
         [0] Background: read Source
         0 fits the source, which ends at 2
+    "#]]);
+    world.write(0, false);
+    world.run(|_| false);
+    world.check(expect![[r#"
+        0 is unproven
+        [0] Urgent: read Disk
+        [0] Urgent: read Source
+        0 appends from 2
+        0 fits the source, which ends at 3
     "#]]);
 }
 
 /// The last record of partition 0 is in remote storage that hangs. Partition 1 was restored, and has another one.
 #[test]
-fn empty_answers_behind_another_partition_do_not_end_a_comparison() {
+fn partitions_that_get_nothing_take_turns_at_the_front_of_a_read() {
     let mut world = World::copied(2);
     let snapshot = world.sources.clone();
     world.write(1, false);
@@ -381,9 +468,7 @@ fn empty_answers_behind_another_partition_do_not_end_a_comparison() {
     world.write(1, false);
     world.go_on(|work| is_at(work, Place::Source));
     for _ in 0..3 {
-        let empty = |index: usize| Fetched { high_watermark: world.sources[index].end(), ..Fetched::default() };
-        let answers = BTreeMap::from([(key(0), empty(0)), (key(1), empty(1))]);
-        world.end_read(world.find(Place::Source), ReadOutcome::Answered(answers));
+        world.answer_after(500, &nothing_below(3));
     }
     world.run(|_| false);
     world.check(expect![[r#"
@@ -393,9 +478,9 @@ fn empty_answers_behind_another_partition_do_not_end_a_comparison() {
         0 has no problem
         1 has no problem
         [0, 1] Background: read Source
+        [1, 0] Background: read Source
         [0, 1] Background: read Source
-        [0, 1] Background: read Source
-        [1] Background: read Source
+        [1, 0] Background: read Source
         1 is marked at 3
         1 fails: OtherRecords
         0 fits the source, which ends at 2
@@ -407,10 +492,6 @@ fn empty_answers_count_for_all_partitions_whose_last_records_are_uncommitted() {
     let mut world = World::copied(2);
     world.reconnect(world.sources.clone());
     world.go_on(|work| is_at(work, Place::Source));
-    for _ in 0..3 {
-        let empty = || Fetched { high_watermark: Offset(1), ..Fetched::default() };
-        let answers = BTreeMap::from([(key(0), empty()), (key(1), empty())]);
-        world.end_read(world.find(Place::Source), ReadOutcome::Answered(answers));
-    }
+    world.answer_after(500, &nothing_below(1));
     assert!(!world.running.iter().any(|work| is_at(work, Place::Source)), "{}", world.transcript);
 }

@@ -156,10 +156,15 @@ impl Topics {
         }
         let part = memory.join();
         let request = mirrors_fetch(pace, &part).with_topics(topics);
+        let asked_at = host::clock::monotonic();
         let response = connection.call_with_idle_timeout(&request, 3 * TIMEOUT).await;
         let response = response.map_err(|error| ClientError::Connection(error.to_string()))?;
         client::error::check(response.error_code, None)?;
         let cost = Cost::of(&response);
+        if cost.bytes == 0 {
+            // The caller will ask again, and a source may answer at once instead of letting the fetch wait.
+            host::task::sleep_until(asked_at.plus(client::cluster::RETRY_INTERVAL)).await;
+        }
         let partitions = self.partitions(response);
         if partitions.is_empty() && cost.throttle_ms > 0 {
             return Ok((cost, None));
