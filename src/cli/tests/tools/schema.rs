@@ -292,3 +292,108 @@ async fn an_export_and_a_list_do_not_depend_on_how_a_registry_lists_its_schemas(
     assert_eq!(during, ottla(&node.address, "schema export", ""));
     node.running.stop().await.unwrap();
 }
+
+/// Returns the number in a request's parameter, or 0.
+fn parameter(request: &str, name: &str) -> usize {
+    let value = request.split(['?', '&']).find_map(|part| part.strip_prefix(name)?.strip_prefix('='));
+    value.map_or(0, |value| value.parse().unwrap())
+}
+
+/// Answers a request about one subject, as a registry whose subjects all have the versions 1 to `versions`. Like
+/// Apicurio, it lists at most 500 of them.
+fn about_a_subject(request: &str, versions: usize) -> Value {
+    let schema = r#""int""#;
+    let version = |subject: &str, at: usize| json!({"subject": subject, "version": at, "id": at, "schema": schema});
+    let path = request.split('?').next().unwrap();
+    match Vec::from_iter(path.split('/'))[1..] {
+        ["subjects", _, "versions"] => json!(Vec::from_iter(1..=versions.min(500))),
+        ["subjects", subject, "versions", "latest"] => version(subject, versions),
+        ["subjects", subject, "versions", number] if number.parse::<usize>().unwrap() <= versions => {
+            version(subject, number.parse().unwrap())
+        }
+        _ => json!({"error_code": 40401}),
+    }
+}
+
+/// Runs `ottla schema` on another registry, and expects it to succeed.
+fn on_registry(url: &str, command: &str) -> String {
+    let mut ottla = std::process::Command::new(env!("CARGO_BIN_EXE_ottla"));
+    let output = ottla.arg("schema").args(command.split(' ')).args(["--schema-registry", url]).output().unwrap();
+    assert!(output.status.success(), "{command}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[test]
+fn all_subjects_are_found_however_a_registry_cuts_their_list() {
+    let names = Vec::from_iter((0..11).map(|number| format!("topic{number}-value")));
+    let registry = |mut page: Box<dyn FnMut(usize) -> Vec<String> + Send>| {
+        other_registry(move |request| match request.starts_with("GET /subjects?") {
+            true => json!(page(parameter(request, "offset"))),
+            false => about_a_subject(request, 1),
+        })
+    };
+    let all = names.clone();
+    let in_fours = registry(Box::new(move |offset| all.iter().skip(offset).take(4).cloned().collect()));
+    let all = names.clone();
+    let ignoring_offset = registry(Box::new(move |_| all.clone()));
+    // Four subjects of the first page are deleted before the second page, which moves all others forward.
+    let mut all = Vec::from_iter((0..4).map(|number| format!("gone{number}")).chain(names.clone()));
+    let changing = registry(Box::new(move |offset| {
+        let page = all.iter().skip(offset).take(4).cloned().collect();
+        all.retain(|name| !name.starts_with("gone"));
+        page
+    }));
+    for url in [in_fours, ignoring_offset, changing] {
+        for command in ["export", "list", "delete topic* --dry-run"] {
+            let output = on_registry(&url, command);
+            assert!(names.iter().all(|name| output.contains(name)), "{command}: {output}");
+        }
+    }
+}
+
+#[test]
+fn versions_beyond_the_end_of_a_cut_list_are_found() {
+    let url = other_registry(|request| match request.starts_with("GET /subjects?") {
+        true => json!(["orders-value"]),
+        false => about_a_subject(request, 502),
+    });
+    let listed: Value = serde_json::from_str(&on_registry(&url, "list --json")).unwrap();
+    assert_eq!(listed["subjects"][0]["versions"], json!(Vec::from_iter(1..=502)));
+    assert_eq!(listed["subjects"][0]["id"], 502);
+}
+
+#[test]
+fn an_export_from_karapace_has_only_what_was_set_there() {
+    let url = other_registry(|request| match request.split('?').next().unwrap() {
+        "GET /subjects" if request.contains("deleted=true") => json!(["frozen", "later", "orders"]),
+        "GET /subjects" => json!(["frozen", "orders"]),
+        "GET /subjects/later/versions" => json!({"error_code": 40401}),
+        "GET /config/later" => json!({"compatibilityLevel": "FULL"}),
+        "GET /mode" | "GET /mode/orders" | "GET /mode/later" => json!({"mode": "READWRITE"}),
+        "GET /mode/frozen" => json!({"mode": "READONLY"}),
+        _ => about_a_subject(request, 1),
+    });
+    let exported: Value = serde_json::from_str(&on_registry(&url, "export")).unwrap();
+    assert_eq!(exported["versions"].as_array().unwrap().len(), 2);
+    let later = json!({"config": {"compatibilityLevel": "FULL"}});
+    let settings = json!({":.:": {"mode": "READWRITE"}, "frozen": {"mode": "READONLY"}, "later": later});
+    assert_eq!(exported["settings"], settings);
+    assert!(on_registry(&url, "delete * --permanent --dry-run").contains("later: has no schemas"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_export_keeps_a_mode_that_was_set_and_reports_versions_that_are_out_of_reach() {
+    let node = Node::start().await;
+    node.register_orders("");
+    node.http("PUT /mode/orders-value", r#"{"mode": "READWRITE"}"#);
+    let exported: Value = serde_json::from_str(&on_registry(&format!("http://{}", node.registry), "export")).unwrap();
+    assert_eq!(exported["settings"]["orders-value"], json!({"mode": "READWRITE"}));
+
+    let registry = node.registry.clone();
+    let proxy = other_registry(move |request| match request.starts_with("GET /schemas?") || request.contains("%2F") {
+        true => json!({"error_code": 404}),
+        false => http(&registry, request, ""),
+    });
+    node.expect(&format!("schema export --schema-registry {proxy}"), "", 1, "missing: the versions of shop/city");
+    node.running.stop().await.unwrap();
+}

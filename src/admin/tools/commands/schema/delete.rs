@@ -50,7 +50,12 @@ pub async fn run(registry: &RegistryClient, args: &DeleteArgs) -> Result<Report,
             checked = check(registry, &[subject], args).await.and_then(only);
         }
         let name = args.version.map_or((*subject).to_owned(), |version| format!("{subject} version {version}"));
+        let is_named = args.subjects.iter().any(|argument| argument == subject);
         match checked {
+            // Karapace also lists the subjects that have only a config, so a pattern may match one.
+            Err(error) if error.is(ErrorCode::ResourceNotFound) && !is_named && args.version.is_none() => {
+                changes.skip(name, "has no schemas");
+            }
             Ok(Found::OnlySoftDeleted) if !args.permanent => changes.skip(name, "already soft-deleted"),
             Ok(found) if !args.dry_run => {
                 changes.add(name, delete(registry, subject, found, args).await);

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use model::ErrorCode;
 use serde::{Deserialize, Serialize};
 use sorting::Order as _;
 
@@ -27,7 +26,9 @@ pub async fn run(registry: &RegistryClient) -> Result<Report, ToolError> {
     let subjects = registry.subjects(true).await?;
     let mut scopes = vec![DEFAULT_CONTEXT.to_owned()];
     if let Some(contexts) = if_exists(registry.get::<Vec<String>>("/contexts").await)? {
-        scopes.extend(contexts.iter().map(|name| format!(":{name}:")).chain([GLOBAL_CONTEXT.to_owned()]));
+        // Apicurio includes the colons in a context's name.
+        scopes.extend(contexts.iter().map(|name| format!(":{}:", name.trim_matches(':'))));
+        scopes.push(GLOBAL_CONTEXT.to_owned());
     }
     let scopes = Vec::from_iter(scopes.iter().chain(&subjects).map(String::as_str));
     let mut exported = ExportedSchemas::default();
@@ -48,6 +49,7 @@ pub async fn run(registry: &RegistryClient) -> Result<Report, ToolError> {
         }
     }
     let mut is_partial = false;
+    let mut without_versions = Vec::new();
     for (subject, versions) in unlisted.iter().zip(registry.histories(&unlisted).await?) {
         match versions.first() {
             Some(first) if first.subject == *subject => exported.versions.extend(versions),
@@ -55,10 +57,17 @@ pub async fn run(registry: &RegistryClient) -> Result<Report, ToolError> {
                 note(format!("missing: the versions of {subject}, which its alias {} hides", first.subject));
                 is_partial = true;
             }
-            None => {
-                let message = format!("the registry lists the subject {subject}, but finds no versions of it");
-                return Err(ToolError::kafka(ErrorCode::ResourceNotFound, message));
-            }
+            None => without_versions.push(*subject),
+        }
+    }
+    // Karapace lists a subject that has only a config among the deleted ones. But a live subject must have versions.
+    // If we find none, they are out of reach, for example because a proxy has changed the slash in the subject's name.
+    let live = if without_versions.is_empty() { Vec::new() } else { registry.subjects(false).await? };
+    for subject in without_versions {
+        let has_alias = exported.settings.get(subject).and_then(|it| it.config.as_ref()).is_some_and(is_alias);
+        if has_alias || live.iter().any(|name| name == subject) {
+            note(format!("missing: the versions of {subject}, which the registry lists but does not find"));
+            is_partial = true;
         }
     }
     exported.versions.order_by_cached_key(SchemaVersion::key);

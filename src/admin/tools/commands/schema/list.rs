@@ -18,6 +18,13 @@ use crate::queries::schema::listing::Listing;
 use crate::queries::schema::settings::{is_alias, level_in};
 use crate::queries::schema::version::{Numbers, SchemaVersion, version_path};
 
+/// The number of subjects to ask for at once. It is large, because Apicurio cuts a page first and then removes the
+/// artifacts that are no schemas. A small page could be left with no new name, which would look like the end.
+const SUBJECTS_PER_PAGE: usize = 100_000;
+/// The most subjects that two pages have in common.
+const MAX_REPEATED: usize = 100;
+const LIST_ATTEMPTS: usize = 5;
+
 /// The options of `ottla schema list`.
 #[derive(Debug, clap::Args)]
 pub struct ListArgs {
@@ -57,10 +64,38 @@ impl RegistryClient {
     /// Returns the sorted names of the subjects in all contexts.
     ///
     /// # Errors
-    /// The request fails.
+    /// A request fails, or subjects are deleted so fast that each attempt may have missed others.
     pub async fn subjects(&self, with_deleted: bool) -> Result<Vec<String>, ToolError> {
-        let names: BTreeSet<String> = self.get(&format!("/subjects?deleted={with_deleted}")).await?;
-        Ok(Vec::from_iter(names))
+        for _ in 0..LIST_ATTEMPTS {
+            if let Some(names) = self.subject_pages(with_deleted).await? {
+                return Ok(Vec::from_iter(names));
+            }
+        }
+        Err(ToolError::Connection("the registry's subjects keep changing while they are listed".to_owned()))
+    }
+
+    /// Reads pages until one has no new name. A short page is not the end, because other registries have limits of
+    /// their own. Nor can we wait for an empty page, because Karapace and Redpanda ignore `offset`.
+    ///
+    /// Returns `None` if subjects may have been missed.
+    async fn subject_pages(&self, with_deleted: bool) -> Result<Option<BTreeSet<String>>, ToolError> {
+        let mut names = BTreeSet::new();
+        let mut offset = 0;
+        loop {
+            let target = format!("/subjects?deleted={with_deleted}&offset={offset}&limit={SUBJECTS_PER_PAGE}");
+            let page: BTreeSet<String> = self.get(&target).await?;
+            // Each page repeats the end of the page before it. If it does not, deletes have moved the later subjects
+            // forward, and some of them may now be before this page.
+            if !names.is_empty() && page.is_disjoint(&names) {
+                return Ok(None);
+            }
+            let is_last = page.is_subset(&names) || (self.is_built_in() && page.len() < SUBJECTS_PER_PAGE);
+            offset += page.len() - page.len().div_ceil(2).min(MAX_REPEATED);
+            names.extend(page);
+            if is_last {
+                return Ok(Some(names));
+            }
+        }
     }
 
     /// Describes a subject, even a soft-deleted one.

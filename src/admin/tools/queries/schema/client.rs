@@ -21,6 +21,9 @@ use crate::frame::error::ToolError;
 /// The pause before a request is repeated that the registry has refused for its rate limit.
 const RATE_LIMIT_PAUSE: Duration = Duration::from_millis(500);
 
+/// The error code in the registry's API for a subject that inherits its mode.
+const NO_MODE_OF_ITS_OWN: i32 = 40409;
+
 /// A result for each of several items, in their order.
 pub type Each<T> = Vec<Result<T, ToolError>>;
 
@@ -162,6 +165,19 @@ impl RegistryClient {
             Err(error) => Some(Err(error)),
         });
         Ok(results.collect())
+    }
+
+    /// Returns true if the registry answers "no mode of its own" for a subject that inherits its mode. Karapace and
+    /// Apicurio answer with the inherited mode instead.
+    pub(super) async fn tells_own_modes(&self) -> Result<bool, ToolError> {
+        let Route::Http { api, .. } = &self.route else { return Ok(true) };
+        let target = "/mode/ottla-subject-without-a-mode".to_owned();
+        let call = RegistryCall { method: "GET".to_owned(), target, ..RegistryCall::default() };
+        let answer = call_over_http(api, call, self.timeout).await?;
+        let body: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+        // Fail if the registry has a fault. Its answer then shows nothing.
+        self.body_of(answer).map(drop)?;
+        Ok(body["error_code"] == NO_MODE_OF_ITS_OWN)
     }
 
     pub(crate) async fn post<T: DeserializeOwned>(&self, target: &str, body: &Value) -> Result<T, ToolError> {

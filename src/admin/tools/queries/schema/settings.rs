@@ -1,6 +1,6 @@
 //! The config and the mode of a scope: a subject, a context such as `:.east:`, or [`DEFAULT_CONTEXT`].
 
-use decoding::subject::escaped;
+use decoding::subject::{escaped, split};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
@@ -70,7 +70,31 @@ impl RegistryClient {
             let mode = if_exists(mode)?.unwrap_or_default();
             all.push(Settings { config, mode: mode["mode"].as_str().map(str::to_owned) });
         }
+        self.drop_inherited_modes(scopes, &mut all).await?;
         Ok(all)
+    }
+
+    /// If the registry reports inherited modes, takes each subject whose mode equals the registry's to inherit it. To
+    /// set such a mode on the subject would exempt the subject from a later READONLY for the whole registry.
+    async fn drop_inherited_modes(&self, scopes: &[&str], all: &mut [Settings]) -> Result<(), ToolError> {
+        let mut modes = Vec::new();
+        for (scope, settings) in scopes.iter().zip(all) {
+            // The registries that report inherited modes have only the default context.
+            let (context, name) = split(scope);
+            if context.is_empty() && !name.is_empty() && settings.mode.is_some() {
+                modes.push(&mut settings.mode);
+            }
+        }
+        if modes.is_empty() || self.tells_own_modes().await? {
+            return Ok(());
+        }
+        let inherited: Value = if_exists(self.get(&path("mode", DEFAULT_CONTEXT)).await)?.unwrap_or_default();
+        for mode in modes {
+            if mode.as_deref() == inherited["mode"].as_str() {
+                *mode = None;
+            }
+        }
+        Ok(())
     }
 
     /// Returns the config that each subject has or inherits. It is empty if the registry does not report it.

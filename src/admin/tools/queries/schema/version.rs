@@ -13,6 +13,9 @@ use crate::frame::printable::printable_json;
 /// JSON that would be longer than this with indentation stays on one line.
 const MAX_INDENTED_BYTES: usize = 4 << 20;
 
+/// Apicurio lists only this many versions of a subject, whatever `offset` and `limit` say.
+const APICURIO_MAX_VERSIONS: usize = 500;
+
 /// A version of a subject.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -55,10 +58,10 @@ pub struct SchemaReference {
 }
 
 /// Names a version.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 pub struct VersionKey {
-    subject: String,
-    version: i32,
+    pub subject: String,
+    pub version: i32,
 }
 
 /// The numbers of a subject's versions that are not deleted, and of those that are soft-deleted. Both are sorted.
@@ -157,7 +160,32 @@ impl RegistryClient {
                 Ok(all.into_iter().partition(|number| live.contains(number)))
             }));
         }
+        for (subject, numbers) in subjects.iter().zip(&mut results) {
+            if let Ok(numbers) = numbers {
+                self.add_unlisted(subject, numbers).await?;
+            }
+        }
         Ok(results)
+    }
+
+    /// If the list of a subject's versions may have been cut, asks for the later versions one by one.
+    async fn add_unlisted(&self, subject: &str, (live, deleted): &mut Numbers) -> Result<(), ToolError> {
+        if self.is_built_in() || live.len() + deleted.len() != APICURIO_MAX_VERSIONS {
+            return Ok(());
+        }
+        let latest = if_exists(self.version(subject, None).await)?.map_or(0, |latest| latest.version);
+        let last_listed = live.last().max(deleted.last()).copied().unwrap_or_default();
+        for number in last_listed.saturating_add(1)..i32::MAX {
+            let unless_deleted = format!("{}/versions/{number}", path(subject));
+            if if_exists(self.send("GET", &unless_deleted, None).await)?.is_some() {
+                live.push(number);
+            } else if if_exists(self.version(subject, Some(number)).await)?.is_some() {
+                deleted.push(number);
+            } else if number > latest {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Returns all versions of each subject, the soft-deleted ones last. For an alias, these are the versions of the
