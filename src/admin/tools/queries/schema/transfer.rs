@@ -16,14 +16,11 @@ use sorting::Collect as _;
 
 use super::client::{RegistryClient, if_exists};
 use super::settings::level_in;
-use super::version::SchemaVersion;
+use super::version::{SchemaVersion, VersionKey};
 use crate::frame::error::ToolError;
 use crate::frame::report::first_few;
 pub use apply::AddedSchema;
 pub use plan::{Move, Plan};
-
-/// A subject and a version number, in the source's registry.
-type Key = (String, i32);
 
 /// The schemas that the records of a topic name. This type is a part of a backup's manifest.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -104,7 +101,7 @@ impl TopicSchemas {
 
 /// Adds the versions that `versions` refer to, directly or not.
 async fn add_references(registry: &RegistryClient, versions: &mut Vec<SchemaVersion>) -> Result<(), ToolError> {
-    let mut known = BTreeSet::from_iter(versions.iter().map(key_of));
+    let mut known = BTreeSet::from_iter(versions.iter().map(SchemaVersion::key));
     let mut next = 0;
     while let Some(mut version) = versions.get(next).cloned() {
         for reference in &mut version.references {
@@ -113,7 +110,7 @@ async fn add_references(registry: &RegistryClient, versions: &mut Vec<SchemaVers
             if reference.version < 0 {
                 reference.version = registry.version(&subject, None).await?.version;
             }
-            if known.insert((subject.clone(), reference.version)) {
+            if known.insert(VersionKey { subject: subject.clone(), version: reference.version }) {
                 let found = registry.version(&subject, Some(reference.version)).await?;
                 versions.push(SchemaVersion { subject, ..found });
             }
@@ -138,12 +135,4 @@ fn in_default_context(found: Result<SchemaVersion, ToolError>) -> Result<Option<
 /// Returns the subjects for the keys and for the values of a topic.
 fn own_subjects(topic: &str) -> [String; 2] {
     [format!("{topic}-key"), format!("{topic}-value")]
-}
-
-fn key_of(version: &SchemaVersion) -> Key {
-    (version.subject.clone(), version.version)
-}
-
-fn references_of(version: &SchemaVersion) -> impl Iterator<Item = Key> {
-    version.references.iter().map(|to| (referred(&version.subject, &to.subject), to.version))
 }

@@ -7,7 +7,6 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::plan::{Place, Plan, Step, cannot_keep_id, has_guid};
-use super::{key_of, references_of};
 use crate::frame::error::ToolError;
 use crate::queries::schema::client::RegistryClient;
 use crate::queries::schema::version::path;
@@ -45,17 +44,17 @@ impl Plan {
             if step.is_for_keys && place.id != step.version.id {
                 return Err(cannot_keep_id(&step.version, &format!("the target gave it the id {}", place.id)));
             }
-            self.places.insert(key_of(&step.version), place);
+            self.places.insert(step.version.key(), place);
         }
         // A version that is soft-deleted in the source came along only for its records. It must not stay the latest.
         // But a live version with the same schema has become the same version in the target, which must stay.
-        let in_target = |step: &Step| (step.subject.clone(), self.places[&key_of(&step.version)].version);
+        let in_target = |step: &Step| (step.subject.clone(), self.places[&step.version.key()].version);
         let mut settled = BTreeSet::from_iter(steps.iter().filter(|step| !step.version.is_deleted).map(in_target));
         // A registry also refuses to delete a version that another one refers to.
-        let referred = BTreeSet::from_iter(steps.iter().flat_map(|step| references_of(&step.version)));
+        let referred = BTreeSet::from_iter(steps.iter().flat_map(|step| step.version.referred()));
         for step in &steps {
             let (subject, number) = in_target(step);
-            if !referred.contains(&key_of(&step.version)) && settled.insert((subject.clone(), number)) {
+            if !referred.contains(&step.version.key()) && settled.insert((subject.clone(), number)) {
                 registry.delete(&format!("{}/versions/{number}", path(&subject))).await?;
             }
         }

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::ErrorCode;
 use serde_json::Value;
 
-use super::{Key, TopicSchemas, holder_of, key_of, own_subjects, references_of};
+use super::{TopicSchemas, holder_of, own_subjects};
 use crate::frame::error::ToolError;
 use crate::queries::schema::client::{RegistryClient, if_exists};
-use crate::queries::schema::version::{SchemaVersion, path};
+use crate::queries::schema::version::{SchemaVersion, VersionKey, path};
 
 /// The schemas of a topic, with its names in the source and in the target.
 pub struct Move<'a> {
@@ -23,7 +23,7 @@ pub struct Plan {
     /// The versions to add, in order.
     pub(super) steps: Vec<Step>,
     /// Where the source's versions are in the target, as far as that is known yet.
-    pub(super) places: BTreeMap<Key, Place>,
+    pub(super) places: BTreeMap<VersionKey, Place>,
     /// The target's subjects that have no versions yet, each with its compatibility level in the source.
     pub(super) new_subjects: BTreeMap<String, Option<String>>,
     /// The guids that the records name, and that the target does not have yet.
@@ -52,11 +52,11 @@ pub(super) struct Place {
 /// The versions that the target must have.
 #[derive(Default)]
 struct Wanted<'a> {
-    versions: BTreeMap<Key, &'a SchemaVersion>,
+    versions: BTreeMap<VersionKey, &'a SchemaVersion>,
     /// Those whose ids are in keys.
-    in_keys: BTreeSet<Key>,
+    in_keys: BTreeSet<VersionKey>,
     /// Those that may have to be registered before a key's schema, and could take its id away.
-    before_keys: BTreeSet<Key>,
+    before_keys: BTreeSet<VersionKey>,
 }
 
 impl Plan {
@@ -72,7 +72,7 @@ impl Plan {
         }
         let mut must_import = false;
         for version in wanted.in_order()? {
-            let key = key_of(version);
+            let key = version.key();
             let subject = plan.subject_of(&version.subject);
             let is_for_keys = wanted.in_keys.contains(&key);
             let is_new = plan.new_subjects.contains_key(&subject);
@@ -146,7 +146,7 @@ impl Plan {
             }
         }
         for version in schemas.used.keys.iter().filter_map(|id| schemas.with_id(*id, &key_subject)) {
-            wanted.in_keys.insert(key_of(version));
+            wanted.in_keys.insert(version.key());
             wanted.add(schemas, version, true);
         }
         for version in schemas.used.values.iter().filter_map(|id| schemas.with_id(*id, &value_subject)) {
@@ -160,7 +160,7 @@ impl Plan {
         let [_, subject] = own_subjects(topic);
         let mut new_ids = BTreeMap::new();
         for version in schemas.used.values.iter().filter_map(|id| schemas.with_id(*id, &subject)) {
-            let place = self.places[&key_of(version)];
+            let place = self.places[&version.key()];
             if place.id != version.id {
                 new_ids.insert(version.id, place.id);
             }
@@ -176,7 +176,7 @@ impl Plan {
     /// the target lacks one of those.
     pub(super) fn content(&self, version: &SchemaVersion) -> Option<Value> {
         let mut translated = version.clone();
-        for (reference, key) in translated.references.iter_mut().zip(references_of(version)) {
+        for (reference, key) in translated.references.iter_mut().zip(version.referred()) {
             reference.version = self.places.get(&key)?.version;
             reference.subject = self.subject_of(&reference.subject);
         }
@@ -207,11 +207,11 @@ impl<'a> Wanted<'a> {
     fn add(&mut self, schemas: &'a TopicSchemas, version: &'a SchemaVersion, is_before_keys: bool) {
         let mut pending = vec![version];
         while let Some(version) = pending.pop() {
-            let is_added = self.versions.insert(key_of(version), version).is_none();
-            let is_marked = is_before_keys && self.before_keys.insert(key_of(version));
+            let is_added = self.versions.insert(version.key(), version).is_none();
+            let is_marked = is_before_keys && self.before_keys.insert(version.key());
             if is_added || is_marked {
-                let references = Vec::from_iter(references_of(version));
-                pending.extend(schemas.versions.iter().filter(|other| references.contains(&key_of(other))));
+                let references = Vec::from_iter(version.referred());
+                pending.extend(schemas.versions.iter().filter(|other| references.contains(&other.key())));
             }
         }
     }
@@ -222,9 +222,9 @@ impl<'a> Wanted<'a> {
         let mut pending = self.versions.clone();
         let mut ordered = Vec::new();
         while let Some(first) = pending.values().next() {
-            let is_ready = |key: &&Key| {
-                let has_earlier = pending.range((key.0.clone(), i32::MIN)..(*key).clone()).next().is_some();
-                !has_earlier && references_of(pending[*key]).all(|reference| !pending.contains_key(&reference))
+            let is_ready = |key: &&VersionKey| {
+                let has_earlier = pending.range(..*key).next_back().is_some_and(|(it, _)| it.subject == key.subject);
+                !has_earlier && pending[*key].referred().all(|reference| !pending.contains_key(&reference))
             };
             let Some(next) = pending.keys().filter(is_ready).min_by_key(|key| !self.before_keys.contains(*key)) else {
                 return Err(ToolError::Usage(format!("the references of {} lead into a circle", first.name())));
