@@ -4,6 +4,14 @@
 //! [`Answer`] for each, and a call that lists items returns a [`Listing`]. Neither gives up its values unless the caller
 //! also takes what is missing.
 
+pub mod acls;
 mod answer;
+pub mod configs;
+pub mod coordinators;
+pub mod groups;
+pub mod log_dirs;
+pub mod offsets;
+pub mod producers;
+pub mod transactions;
 
 pub use answer::{Answer, Gap, Listing};

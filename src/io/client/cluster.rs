@@ -15,6 +15,7 @@ mod leader_cache;
 mod missing;
 mod patience;
 mod second_opinion;
+mod spread;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! The metadata of topics, and requests to the leaders of their partitions.
 
 use std::any::Any;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use host::clock::monotonic;
 use host::task::compiled_once;
@@ -13,6 +13,7 @@ use model::{ErrorCode, TopicName, TopicPartition};
 use sorting::{Collect as _, Order as _};
 use wire::client::{AnyRequest, AnyResponse, ClientRequest};
 
+use crate::admin::Answer;
 use crate::cluster::Cluster;
 use crate::error::{self, ClientError};
 use crate::protocol::topic_name;
@@ -37,6 +38,39 @@ pub async fn topics(cluster: &mut Cluster, names: &[String]) -> Result<Vec<Metad
     }
     topics.order_by(|a, b| a.name.cmp(&b.name));
     Ok(topics)
+}
+
+/// Returns the number of partitions of each topic.
+///
+/// # Errors
+/// No broker responds.
+#[compiled_once]
+pub async fn partition_counts(
+    cluster: &mut Cluster,
+    names: &BTreeSet<TopicName>,
+) -> Result<BTreeMap<TopicName, Answer<i32>>, ClientError> {
+    let mut counts = BTreeMap::new();
+    if names.is_empty() {
+        return Ok(counts);
+    }
+    let topics = names.iter().map(|name| (name.clone(), Vec::new())).collect_map();
+    refresh_leaders(cluster, topics).await?;
+    for name in names {
+        let count = match cluster.leaders.partition_count(name) {
+            0 => Err(cluster.leaders.reason_for_miss(name)),
+            count => Ok(i32::try_from(count).unwrap_or(i32::MAX)),
+        };
+        counts.insert(name.clone(), answer(count));
+    }
+    Ok(counts)
+}
+
+/// Converts the result for a topic or a partition.
+pub fn answer<T>(result: Result<T, ClientError>) -> Answer<T> {
+    match result {
+        Err(error) if error.is(ErrorCode::UnknownTopicOrPartition) => Answer::Absent,
+        result => Answer::from(result),
+    }
 }
 
 /// Returns the partitions of a topic.
@@ -130,10 +164,7 @@ async fn call_leaders_any(
             match cluster.leaders.leader(&partitions[index]) {
                 Some(leader) if leader >= 0 => by_leader.entry(leader).or_default().push(index),
                 Some(_) => done[index] = Some(Err(no_leader())),
-                None => {
-                    done[index] =
-                        Some(Err(ClientError::kafka(ErrorCode::UnknownTopicOrPartition, "no such partition")));
-                }
+                None => done[index] = Some(Err(cluster.leaders.reason_for_miss(&partitions[index].topic))),
             }
         }
         let requests: Vec<_> = by_leader.values().map(|asked| request(grouped(asked))).collect();

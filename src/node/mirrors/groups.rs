@@ -8,35 +8,24 @@ mod share_state;
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::ClientError;
+use client::admin::Answer;
+use client::admin::coordinators::{Answers, Coordinators, take};
+use client::admin::groups::{self, ListedGroup, Scope, coordinators_of};
+use client::admin::offsets::{self, GroupOffsets, Position, ShareState, Wish};
 use client::cluster::{Cluster, CoordinatorType};
-use kafka_protocol::messages::ListGroupsRequest;
-use kafka_protocol::messages::list_groups_response::ListedGroup;
 use mirroring::{GroupOffset, Notice, OffsetStep};
 use model::{ErrorCode, TopicPartition};
 use replicas::MetadataCache;
-use sorting::{Collect as _, Order as _};
+use sorting::Collect as _;
 
-use crate::calls::coordinators;
 use crate::{Mirror, Result, refused};
-use committed::Wish;
 pub use configs::DEAD_LETTER_TOPIC;
 
 /// The ends of the copies for which offsets are committed.
 pub type Ends = BTreeMap<TopicPartition, i64>;
 type Offsets = BTreeMap<TopicPartition, Position>;
-type ByGroup = BTreeMap<String, Result<Offsets>>;
 
-/// Where a group is in one partition.
-#[derive(Clone)]
-pub struct Position {
-    offset: i64,
-    metadata: String,
-    /// For an offset in this cluster: true if it is known to have been committed by the mirror, and not by a consumer.
-    is_copy: bool,
-    /// Set only for a share group with a lag. Such a group may have finished some records beyond the offset.
-    backlog: Option<share_state::Backlog>,
-}
-
+const GROUPS_PER_REQUEST: usize = 500;
 const HAS_MEMBERS: &str = "it has members here, so its offsets cannot be copied";
 const MAY_REPEAT: &str = "it may get acknowledged records again, unless it finishes its backlog at the source first: its \
                           acknowledgements cannot be read, which needs the right ClusterAction there";
@@ -82,38 +71,40 @@ struct Group<'a> {
     offsets: Offsets,
 }
 
-fn is_share(group: &ListedGroup) -> bool {
-    group.protocol_type.as_str() == "share"
-}
-
 fn has_members(group: &ListedGroup) -> bool {
-    !["Empty", "Dead", ""].contains(&group.group_state.as_str())
+    !["Empty", "Dead", ""].contains(&group.state.as_str())
 }
 
-/// Returns all groups, each with its coordinator.
-async fn listed(cluster: &mut Cluster) -> Result<Vec<(i32, ListedGroup)>> {
-    let lists = cluster
-        .call_coordinators(CoordinatorType::Group, "groups", &ListGroupsRequest::default(), |it| it.error_code)
-        .await?;
-    Ok(lists.into_iter().flat_map(|(broker, list)| list.groups.into_iter().map(move |group| (broker, group))).collect())
+/// Returns the state of a share partition with a lag. Such a group may have finished some records beyond its offset.
+fn backlog(position: &Position) -> Option<ShareState> {
+    position.share.filter(|state| state.lag != Some(0))
+}
+
+/// Returns the offsets of a group in the partitions of `ends`. The login may describe their topics, so none of these
+/// offsets is hidden.
+fn in_copies(answer: Answer<GroupOffsets>, ends: &Ends) -> Result<Offsets> {
+    let mut offsets = Offsets::new();
+    for (partition, position) in answer.proven()?.unwrap_or_default().partitions {
+        let Some(end) = ends.get(&partition) else { continue };
+        let mut position = position?;
+        if position.share.is_some_and(|state| state.lag == Some(0)) {
+            // Apache Kafka's start offset is one acknowledgement behind. A lag of 0 means that the group has finished
+            // all records at the source. The copy's end was read before that, so the group has finished all records up
+            // to that end.
+            position.offset = position.offset.max(*end);
+        }
+        offsets.insert(partition, position);
+    }
+    Ok(offsets)
 }
 
 impl Mirror {
-    pub(crate) async fn groups(&self, source: &mut Cluster) -> Result<Vec<(i32, ListedGroup)>> {
-        let (filter, mut groups) = (self.definition.settings.groups.filter().map_err(refused)?, listed(source).await?);
-        groups.retain(|(_, group)| filter.takes(&group.group_id));
-        groups.order_by(|a, b| a.1.group_id.cmp(&b.1.group_id));
-        let mut distinct = Vec::new();
-        for same in groups.chunk_by(|a, b| a.1.group_id == b.1.group_id) {
-            // If several brokers list the group, ask which is its coordinator. A replaced coordinator may still list
-            // the group, with older offsets.
-            let broker = match same {
-                [(only, _)] => *only,
-                _ => source.coordinator(CoordinatorType::Group, &same[0].1.group_id).await?,
-            };
-            distinct.push((broker, same.iter().find(|it| it.0 == broker).unwrap_or(&same[0]).1.clone()));
-        }
-        Ok(distinct)
+    /// Returns the source's groups that the mirror takes, sorted by name.
+    pub(crate) async fn groups(&self, source: &mut Cluster) -> Result<Vec<ListedGroup>> {
+        let filter = self.definition.settings.groups.filter().map_err(refused)?;
+        let mut groups = groups::list(source, Scope::Visible).await?.complete()?;
+        groups.retain(|group| filter.takes(&group.name));
+        Ok(groups)
     }
 
     /// Returns the groups that were copied to this cluster, but are missing from the source's list, each with its
@@ -121,14 +112,14 @@ impl Mirror {
     async fn unlisted(
         &self,
         source: &mut Cluster,
-        there: &[(i32, ListedGroup)],
-        here: &[(i32, ListedGroup)],
-    ) -> Result<Vec<(i32, ListedGroup)>> {
+        there: &[ListedGroup],
+        here: &[ListedGroup],
+    ) -> Result<Vec<ListedGroup>> {
         let filter = self.definition.settings.groups.filter().map_err(refused)?;
         let mut missing = Vec::new();
-        for (_, group) in here {
-            let is_copy = group.protocol_type.is_empty() && filter.takes(&group.group_id);
-            if is_copy && there.binary_search_by(|it| it.1.group_id.cmp(&group.group_id)).is_err() {
+        for group in here {
+            let is_copy = group.protocol.is_empty() && filter.takes(&group.name);
+            if is_copy && there.binary_search_by(|it| it.name.cmp(&group.name)).is_err() {
                 missing.push(group);
             }
         }
@@ -138,11 +129,12 @@ impl Mirror {
         if missing.is_empty() || !source.has_coordinators(CoordinatorType::Group).await? {
             return Ok(found);
         }
-        let ids = Vec::from_iter(missing.iter().map(|group| group.group_id.as_str()));
-        for (group, coordinator) in missing.iter().zip(coordinators(source, &ids).await?) {
-            match coordinator {
+        let names = Vec::from_iter(missing.iter().map(|group| group.name.clone()));
+        let coordinators = source.coordinators(CoordinatorType::Group, &names).await?;
+        for group in missing {
+            match coordinators[&group.name].clone() {
                 Err(error) if error.is(ErrorCode::GroupAuthorizationFailed) => {}
-                coordinator => found.push((coordinator?, (*group).clone())),
+                coordinator => found.push(ListedGroup { coordinator: coordinator?, ..group.clone() }),
             }
         }
         Ok(found)
@@ -150,27 +142,27 @@ impl Mirror {
 
     pub(crate) async fn copy_groups(&self, mut pass: Pass<'_>) -> Result<Outcome> {
         let mut there = self.groups(pass.source).await?;
-        let here = listed(pass.here).await?;
+        let here = groups::list(pass.here, Scope::Visible).await?.complete()?;
         if pass.is_final() {
             there.extend(self.unlisted(pass.source, &there, &here).await?);
         }
-        let here = here.iter().map(|(_, group)| (group.group_id.as_str(), group)).collect_map();
+        let here = here.iter().map(|group| (group.name.as_str(), group)).collect_map();
         let mut outcome = Outcome::default();
-        let mut at_source = pass.at_source(&there).await?;
+        let mut at_source = pass.at_source(&there).await;
         let mut groups = Vec::new();
-        for (_, listed) in &there {
-            let id = listed.group_id.as_str();
-            match at_source.remove(id) {
-                Some(Ok(offsets)) if !offsets.is_empty() => {
+        for listed in &there {
+            let id = listed.name.as_str();
+            match in_copies(take(&mut at_source, id), pass.ends) {
+                Ok(offsets) if offsets.is_empty() => {}
+                Ok(offsets) => {
                     outcome.note_slowest(id, &offsets);
                     outcome.groups.insert(id.to_owned());
                     groups.push(Group { there: listed, here: here.get(id).copied(), offsets });
                 }
-                Some(Err(error)) => outcome.note_failure(listed, &error),
-                _ => {}
+                Err(error) => outcome.note_failure(listed, &error),
             }
         }
-        let (shared, others): (Vec<_>, Vec<_>) = groups.into_iter().partition(|group| is_share(group.there));
+        let (shared, others): (Vec<_>, Vec<_>) = groups.into_iter().partition(|group| group.there.is_share());
         pass.copy_committed(&others, &mut outcome).await?;
         for group in &shared {
             if let Err(error) = pass.copy_share_group(&self.all.metadata, group, &mut outcome).await {
@@ -195,10 +187,10 @@ impl Outcome {
     }
 
     fn note_failure(&mut self, group: &ListedGroup, error: &ClientError) {
-        let id = group.group_id.as_str();
+        let id = group.name.as_str();
         if error.is(ErrorCode::UnknownMemberId) || error.is(ErrorCode::NonEmptyGroup) {
             self.problems.push(Notice::group(id, HAS_MEMBERS));
-        } else if is_share(group) && error.is(ErrorCode::UnsupportedVersion) {
+        } else if group.is_share() && error.is(ErrorCode::UnsupportedVersion) {
             // Report only a warning, because waiting cannot fix this.
             self.warnings.push(Notice::group(id, format!("the state of this share group is not copied: {error}")));
         } else {
@@ -212,41 +204,38 @@ impl Pass<'_> {
         matches!(self.purpose, Purpose::Promote | Purpose::Rehearse)
     }
 
-    async fn at_source(&mut self, groups: &[(i32, ListedGroup)]) -> Result<ByGroup> {
-        let mut shared = Vec::new();
-        let mut others = Vec::new();
-        for (coordinator, group) in groups {
-            let kind = if is_share(group) { &mut shared } else { &mut others };
-            kind.push((*coordinator, group.group_id.as_str()));
-        }
+    /// Reads the offsets at the source. Nothing is retried, because the next pass asks again.
+    async fn at_source(&mut self, groups: &[ListedGroup]) -> Answers<GroupOffsets> {
+        let mut committing = coordinators_of(groups, |group| !group.is_share());
+        committing.keys_per_request = GROUPS_PER_REQUEST;
+        committing.may_retry = false;
+        // A coordinator asks other brokers about one share group after another, so separate requests are quicker.
+        let mut sharing = coordinators_of(groups, ListedGroup::is_share);
+        sharing.keys_per_request = 1;
+        sharing.may_retry = false;
         let wish = if self.is_final() { Wish::Stable } else { Wish::Latest };
-        let mut found = committed::fetch(self.source, &others, self.ends, wish).await?;
-        found.extend(share::fetch(self.source, &shared, self.ends).await?);
-        Ok(found)
+        let mut found = offsets::committed(self.source, committing, &wish).await;
+        found.extend(offsets::of_share_groups(self.source, sharing).await);
+        found
     }
 
     async fn copy_committed(&mut self, groups: &[Group<'_>], outcome: &mut Outcome) -> Result<()> {
-        let ids = Vec::from_iter(groups.iter().map(|group| group.there.group_id.as_str()));
-        let own = committed::fetch_here(self.here, &ids, self.ends).await?;
-        let mut changed = Vec::new();
-        let mut commits = Vec::new();
-        for (group, id) in groups.iter().zip(ids) {
-            let offsets = match own.get(id) {
-                Some(Ok(own)) => self.differences(group, own, outcome),
-                Some(Err(error)) => {
-                    outcome.note_failure(group.there, error);
-                    continue;
-                }
-                None => continue,
-            };
-            if !offsets.is_empty() {
-                changed.push(group);
-                commits.push((id, offsets));
+        let names = Vec::from_iter(groups.iter().map(|group| group.there.name.clone()));
+        let mut coordinators = Coordinators::find(self.here, CoordinatorType::Group, &names).await?;
+        coordinators.keys_per_request = GROUPS_PER_REQUEST;
+        let mut own = offsets::committed(self.here, coordinators, &Wish::WithOwners).await;
+        let mut commits = BTreeMap::new();
+        for group in groups {
+            match in_copies(take(&mut own, &group.there.name), self.ends) {
+                Ok(own) => drop(commits.insert(group.there.name.clone(), self.differences(group, &own, outcome))),
+                Err(error) => outcome.note_failure(group.there, &error),
             }
         }
-        for (group, result) in changed.into_iter().zip(committed::commit(self.here, &commits).await?) {
-            if let Err(error) = result {
-                outcome.note_failure(group.there, &error);
+        commits.retain(|_, offsets| !offsets.is_empty());
+        let results = committed::commit(self.here, &commits).await?;
+        for group in groups {
+            if let Some(Err(error)) = results.get(&group.there.name) {
+                outcome.note_failure(group.there, error);
             }
         }
         Ok(())
@@ -258,11 +247,11 @@ impl Pass<'_> {
         group: &Group<'_>,
         outcome: &mut Outcome,
     ) -> Result<()> {
-        let id = group.there.group_id.as_str();
+        let id = group.there.name.as_str();
         let mut own = share::fetch_here(self.here, id, self.ends).await?;
         for (partition, here) in &mut own {
             let Some(there) = group.offsets.get(partition) else { continue };
-            let may_be_replaced = here.offset > there.offset || (self.is_final() && there.backlog.is_some());
+            let may_be_replaced = here.offset > there.offset || (self.is_final() && backlog(there).is_some());
             if may_be_replaced {
                 here.is_copy = !share_state::was_fetched(self.here, metadata, id, partition).await?;
             }
@@ -291,11 +280,11 @@ impl Pass<'_> {
     /// Returns the offsets to commit for a group whose offsets in this cluster are `own`. Adds a warning if the group
     /// will not continue here from where it stops at the source.
     fn differences(&self, group: &Group<'_>, own: &Offsets, outcome: &mut Outcome) -> Offsets {
-        let id = group.there.group_id.as_str();
+        let id = group.there.name.as_str();
         let is_final = self.is_final();
         // A group has a protocol type once a member has joined it here. Share groups are an exception: they have one
         // even if the mirror created them. Their offsets do not expire.
-        let was_joined = group.here.is_some_and(|here| !here.protocol_type.is_empty() && !is_share(here));
+        let was_joined = group.here.is_some_and(|here| !here.protocol.is_empty() && !here.is_share());
         let is_in_use = group.here.is_some_and(has_members);
         let mut commits = Offsets::new();
         let mut is_ahead = false;
@@ -310,11 +299,11 @@ impl Pass<'_> {
                     commits.insert(partition.clone(), Position { offset, ..there.clone() });
                 }
                 OffsetStep::Equal(offset) => {
-                    let renews = self.renewals.contains(partition) && !is_share(group.there);
+                    let renews = self.renewals.contains(partition) && !group.there.is_share();
                     let has_other_metadata = own.is_some_and(|own| own.metadata != there.metadata);
                     // Commit again to clear the share state. An earlier promotion attempt may have written
                     // acknowledgements here, and the group may have been reset at the source since.
-                    let clears = self.purpose == Purpose::Promote && is_copy && there.backlog.is_some();
+                    let clears = self.purpose == Purpose::Promote && is_copy && backlog(there).is_some();
                     if clears || (!was_joined && (renews || has_other_metadata)) {
                         commits.insert(partition.clone(), Position { offset, ..there.clone() });
                     }

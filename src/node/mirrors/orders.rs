@@ -168,7 +168,7 @@ impl Mirrors {
         }
         let mut plan = Plan { source_cluster_id: listing.cluster_id, topics: survey.topics, ..Plan::default() };
         match mirror.groups(source).await {
-            Ok(groups) => plan.groups = groups.iter().map(|(_, group)| group.group_id.to_string()).collect(),
+            Ok(groups) => plan.groups = groups.into_iter().map(|group| group.name).collect(),
             Err(error) => plan.problems.push(format!("groups: {error}")),
         }
         if definition.settings.copies_acls

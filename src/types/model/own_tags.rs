@@ -28,6 +28,8 @@ own_tags! {
     LASTING_USE = 0x4f5a, "An offset's record in `__consumer_offsets`: the group has been committing for a long time.";
     UNSYNCED_EPOCH = 0x4f5b,
         "A record of a group's progress: the leader epoch of the last consumed record, which was not synced yet.";
+    OMITTED_TOPICS = 0x4f5f,
+        "A group in OffsetFetch and DescribeShareGroupOffsets: whether ACLs hide some of its offsets.";
     CONNECTED_CLIENTS = 0x4f60, "DescribeCluster: the clients that are connected to a broker.";
     TOPIC_USE_QUERY = 0x4f61, "DescribeCluster request: when topics were last written and read.";
     TOPIC_USE_REPORT = 0x4f62, "DescribeCluster response: the answer to that.";

@@ -71,6 +71,13 @@ schema! {
         more_topics: i32, 0+;
     }
 
+    /// Says whether a response with all offsets of a group has left out topics that the client may not describe.
+    /// OffsetFetch and DescribeShareGroupOffsets responses carry this field for each group.
+    message OmittedTopics versions 0-0, flexible 0+ {
+        /// True if it has left out at least one.
+        has_any: bool, 0+;
+    }
+
     /// The clients that write to a topic. A DescribeProducers response carries this field for each topic. The field
     /// covers only writes to partitions that the responding broker leads or used to lead.
     message TopicProducers versions 0-0, flexible 0+ {
@@ -129,6 +136,10 @@ impl OwnField for ConfirmedQuorum {
 
 impl OwnField for GroupHistory {
     const TAG: i32 = own_tags::GROUP_HISTORY;
+}
+
+impl OwnField for OmittedTopics {
+    const TAG: i32 = own_tags::OMITTED_TOPICS;
 }
 
 impl OwnField for TopicProducers {

@@ -176,7 +176,7 @@ impl Cluster {
     }
 
     /// Returns the address of each broker, or the reason not to connect to it.
-    async fn addresses_of(&mut self, ids: &[i32]) -> Vec<Result<Address, ClientError>> {
+    pub(super) async fn addresses_of(&mut self, ids: &[i32]) -> Vec<Result<Address, ClientError>> {
         let is_unknown = |id: &i32| !self.brokers.contains_key(id) && self.patience.given_up(*id).is_none();
         let lookup = if ids.iter().any(is_unknown) { self.broker_ids().await.map(drop) } else { Ok(()) };
         let address = |id: &i32| match (self.patience.given_up(*id), self.brokers.get(id)) {

@@ -24,14 +24,17 @@ pub enum CoordinatorType {
     Group = 0,
     /// The coordinator of a transactional id.
     Transaction = 1,
+    /// The coordinator that stores the state of a share partition. Its key is `GROUP:TOPIC_ID:PARTITION`.
+    Share = 2,
 }
 
 impl CoordinatorType {
     /// Returns the topic whose leaders are the coordinators.
-    fn topic(self) -> &'static str {
+    pub(crate) fn topic(self) -> &'static str {
         match self {
             Self::Group => "__consumer_offsets",
             Self::Transaction => "__transaction_state",
+            Self::Share => "__share_group_state",
         }
     }
 
@@ -39,6 +42,7 @@ impl CoordinatorType {
         match self {
             Self::Group => "group",
             Self::Transaction => "transactional id",
+            Self::Share => "share partition",
         }
     }
 }
@@ -163,13 +167,14 @@ impl Cluster {
     ) -> Result<BTreeMap<String, Coordinator>, ClientError> {
         // Before Kafka 3.0, a request has only one key (KIP-699).
         let takes_many = self.supports(wire::ApiKey::FindCoordinator as i16, 4);
-        let mut answers = BTreeMap::new();
+        let mut requests = Vec::new();
         for keys in keys.chunks(if takes_many { KEYS_PER_REQUEST } else { 1 }) {
             let keys = keys.iter().map(|key| string(key)).collect();
-            let request = FindCoordinatorRequest::default().with_key_type(kind as i8).with_coordinator_keys(keys);
-            for found in self.call(&request).await?.coordinators {
-                answers.insert(found.key.to_string(), found);
-            }
+            requests.push(FindCoordinatorRequest::default().with_key_type(kind as i8).with_coordinator_keys(keys));
+        }
+        let mut answers = BTreeMap::new();
+        for found in self.call_all(&requests).await?.into_iter().flat_map(|response| response.coordinators) {
+            answers.insert(found.key.to_string(), found);
         }
         Ok(answers)
     }
@@ -181,36 +186,6 @@ impl Cluster {
         Ok(found.node_id.0)
     }
 
-    /// Sends a request to all coordinators of a kind concurrently, and returns their node ids and responses. `what`
-    /// says what the request lists, such as "groups". It is used in the message about a partial result.
-    ///
-    /// # Errors
-    /// A response has an error code, a broker does not respond, or a partition of the coordinators' internal topic has
-    /// no leader. If partial results are accepted, transient errors are recorded in [`Cluster::missing`] instead.
-    pub async fn call_coordinators<R: ClientRequest>(
-        &mut self,
-        kind: CoordinatorType,
-        what: &str,
-        request: &R,
-        code: fn(&R::Response) -> i16,
-    ) -> Result<Vec<(i32, R::Response)>, ClientError> {
-        let metadata = self.coordinator_metadata(kind).await?;
-        let ids: Vec<i32> = metadata.brokers.iter().map(|broker| broker.node_id.0).collect();
-        let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
-        let offline = partitions.clone().filter(|partition| !ids.contains(&partition.leader_id.0)).count();
-        if offline > 0 {
-            let message =
-                format!("no leader for {offline} of the {} partitions of {}", partitions.count(), kind.topic());
-            let error = ClientError::kafka(ErrorCode::CoordinatorNotAvailable, message);
-            self.tolerate::<(), _>(format!("the {what} whose coordinator is offline"), Err(error))?;
-        }
-        let mut responses = Vec::new();
-        for (id, response) in self.call_each(ids, request, code).await {
-            responses.extend(self.tolerate(format!("the {what} of broker {id}"), response)?.map(|it| (id, it)));
-        }
-        Ok(responses)
-    }
-
     /// Returns false if the coordinators' topic does not exist yet. Unlike FindCoordinator, does not create it.
     pub async fn has_coordinators(&mut self, kind: CoordinatorType) -> Result<bool, ClientError> {
         let topics = self.coordinator_metadata(kind).await?.topics;
@@ -218,7 +193,10 @@ impl Cluster {
     }
 
     #[compiled_once]
-    async fn coordinator_metadata(&mut self, kind: CoordinatorType) -> Result<MetadataResponse, ClientError> {
+    pub(crate) async fn coordinator_metadata(
+        &mut self,
+        kind: CoordinatorType,
+    ) -> Result<MetadataResponse, ClientError> {
         let topic = MetadataRequestTopic::default().with_name(Some(topic_name(kind.topic())));
         self.metadata(&MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(false))
             .await

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use host::clock::Instant;
 use kafka_protocol::messages::MetadataResponse;
-use model::{TopicName, TopicPartition};
+use model::{ErrorCode, TopicName, TopicPartition};
 use sorting::Collect as _;
+
+use crate::ClientError;
 
 /// The time to live of a cached leader, in milliseconds.
 const MAX_AGE_MS: u64 = 1_000;
@@ -17,6 +19,8 @@ pub struct LeaderCache(BTreeMap<TopicName, TopicLeaders>);
 #[derive(Debug)]
 struct TopicLeaders {
     expires: Instant,
+    /// The topic's error code in the response.
+    error_code: i16,
     /// Node ids by partition number.
     leaders: BTreeMap<i32, i32>,
 }
@@ -27,13 +31,31 @@ impl LeaderCache {
         for topic in &response.topics {
             let Some(name) = &topic.name else { continue };
             let leaders = topic.partitions.iter().map(|it| (it.partition_index, it.leader_id.0)).collect_map();
-            self.0.insert(name.as_str().into(), TopicLeaders { expires: now.plus_ms(MAX_AGE_MS), leaders });
+            let cached = TopicLeaders { expires: now.plus_ms(MAX_AGE_MS), error_code: topic.error_code, leaders };
+            self.0.insert(name.as_str().into(), cached);
         }
     }
 
     /// Returns the last known leader of a partition, or -1 if it had none. Returns `None` on a cache miss.
     pub fn leader(&self, partition: &TopicPartition) -> Option<i32> {
         self.0.get(&partition.topic)?.leaders.get(&partition.partition.0).copied()
+    }
+
+    /// Returns the reason why a partition of this topic is not in the cache. The partition may exist nevertheless, for
+    /// example if the login may not describe the topic.
+    pub fn reason_for_miss(&self, topic: &TopicName) -> ClientError {
+        let code = self.0.get(topic).map_or(0, |topic| topic.error_code);
+        match ErrorCode::from_code(code) {
+            Some(ErrorCode::None | ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidTopicException) => {
+                ClientError::kafka(ErrorCode::UnknownTopicOrPartition, "no such partition")
+            }
+            _ => ClientError::Kafka { code, message: None },
+        }
+    }
+
+    /// Returns the number of partitions that the last response had for a topic.
+    pub fn partition_count(&self, topic: &TopicName) -> usize {
+        self.0.get(topic).map_or(0, |topic| topic.leaders.len())
     }
 
     /// Returns true if each of the partitions had a leader in a recent response.
@@ -65,5 +87,22 @@ mod tests {
         let fresh = |now| [0, 1, 2].map(|index| cache.are_fresh(&[TopicPartition::new("orders", index)], now));
         assert_eq!(fresh(now), [true, false, false]);
         assert_eq!(fresh(now.plus_ms(MAX_AGE_MS)), [false; 3]);
+    }
+
+    #[test]
+    fn a_hidden_or_leaderless_topic_is_not_taken_for_an_absent_one() {
+        use ErrorCode::{LeaderNotAvailable, TopicAuthorizationFailed, UnknownTopicOrPartition};
+        for (reported, expected) in [
+            (TopicAuthorizationFailed, TopicAuthorizationFailed),
+            (LeaderNotAvailable, LeaderNotAvailable),
+            (UnknownTopicOrPartition, UnknownTopicOrPartition),
+            (ErrorCode::None, UnknownTopicOrPartition),
+        ] {
+            let topic = MetadataResponseTopic::default().with_name(Some(topic_name("orders")));
+            let response = MetadataResponse::default().with_topics(vec![topic.with_error_code(reported.code())]);
+            let mut cache = LeaderCache::default();
+            cache.update(&response, host::clock::monotonic());
+            assert!(cache.reason_for_miss(&"orders".into()).is(expected), "{reported:?}");
+        }
     }
 }

@@ -4,80 +4,32 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use host::task::compiled_once;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
-use kafka_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
-use kafka_protocol::messages::{
-    GroupId, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse,
-};
+use kafka_protocol::messages::{GroupId, OffsetCommitRequest, OffsetCommitResponse};
 use kafka_protocol::protocol::StrBytes;
 use model::{ErrorCode, TopicPartition};
 use sorting::Collect as _;
 
+use crate::admin::coordinators::{Coordinators, take};
+use crate::admin::offsets::{Wish, committed};
 use crate::cluster::{Cluster, CoordinatorType};
 use crate::error::{self, ClientError};
 use crate::leaders::{Results, by_topic};
 use crate::protocol::{string, topic_name};
 
-/// Returns all committed offsets of a group. A group that does not exist has none.
-///
-/// # Errors
-/// The coordinator cannot be reached, or the client may not see the group.
-#[compiled_once]
-pub async fn committed(cluster: &mut Cluster, group: &str) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
-    fetch(cluster, group, None).await
-}
-
 /// Returns the committed offsets of `partitions`. Waits for pending transactional offset commits first (KIP-447).
 ///
 /// # Errors
-/// As for [`committed`], or a transactional offset commit is still pending after the timeout.
+/// The coordinator cannot be reached, the client may not see the group, or a transactional offset commit is still
+/// pending after the timeout.
 #[compiled_once]
 pub async fn stable(
     cluster: &mut Cluster,
     group: &str,
     partitions: &BTreeSet<TopicPartition>,
 ) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
-    fetch(cluster, group, Some(partitions)).await
-}
-
-async fn fetch(
-    cluster: &mut Cluster,
-    group: &str,
-    partitions: Option<&BTreeSet<TopicPartition>>,
-) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
-    let topic = |(name, partitions): (model::TopicName, Vec<i32>)| {
-        OffsetFetchRequestTopics::default().with_name(topic_name(&name)).with_partition_indexes(partitions)
-    };
-    let topics = partitions.map(|partitions| by_topic(partitions).into_iter().map(topic).collect());
-    let requested = OffsetFetchRequestGroup::default().with_group_id(GroupId(string(group))).with_topics(topics);
-    let request = OffsetFetchRequest::default().with_groups(vec![requested]).with_require_stable(partitions.is_some());
-    let code = |response: &OffsetFetchResponse| {
-        let groups = response.groups.iter();
-        let partitions = groups.clone().flat_map(|group| &group.topics).flat_map(|topic| &topic.partitions);
-        let mut codes = groups.map(|group| group.error_code).chain(partitions.map(|partition| partition.error_code));
-        codes.find(|code| *code != 0).unwrap_or(0)
-    };
-    let response = cluster.call_coordinator(CoordinatorType::Group, group, &request, code).await?;
-    response.groups.into_iter().next().map_or_else(|| Ok(BTreeMap::new()), offsets_of)
-}
-
-/// Returns the committed offsets in one group's entry of an OffsetFetch response.
-///
-/// # Errors
-/// The entry has an error code.
-pub fn offsets_of(group: OffsetFetchResponseGroup) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
-    error::check(group.error_code, None)?;
-    let mut offsets = BTreeMap::new();
-    for topic in group.topics {
-        for partition in topic.partitions {
-            error::check(partition.error_code, None)?;
-            if partition.committed_offset >= 0 {
-                let key = TopicPartition::new(topic.name.as_str(), partition.partition_index);
-                offsets.insert(key, partition.committed_offset);
-            }
-        }
-    }
-    Ok(offsets)
+    let coordinator = Coordinators::find(cluster, CoordinatorType::Group, &[group.to_owned()]).await?;
+    let mut found = committed(cluster, coordinator, &Wish::StableOf(partitions)).await;
+    take(&mut found, group).proven()?.unwrap_or_default().select(|_| true)
 }
 
 /// Commits offsets. `member` is the id and epoch of the committing member. Pass `None` to commit as an admin client,

@@ -4,7 +4,8 @@
 
 use std::ops::Range;
 
-use client::cluster::Cluster;
+use client::admin::offsets::ShareState;
+use client::cluster::{Cluster, CoordinatorType};
 use client::{ClientError, error};
 use mirroring::joined_within;
 use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
@@ -13,24 +14,13 @@ use wire::messages::{
     read_share_group_state as read, read_share_group_state_summary as summary, write_share_group_state as write,
 };
 
-use super::{Ends, Offsets};
+use super::{Ends, Offsets, backlog};
 use crate::Result;
-use crate::calls::{call_all, find_coordinators, unanswered};
+use crate::calls::unanswered;
 
-/// The type of a share coordinator's key in FindCoordinator.
-const SHARE: i8 = 2;
 /// The states of records that are not delivered again.
 const ACKNOWLEDGED: i8 = 2;
 const ARCHIVED: i8 = 4;
-
-/// The values that are needed to read the state of a share partition.
-#[derive(Clone, Copy)]
-pub struct Backlog {
-    pub topic_id: TopicId,
-    /// The leader epoch that is stored in the state. A read with a higher epoch would store that epoch, and could fence
-    /// the partition's leader.
-    pub leader_epoch: LeaderEpoch,
-}
 
 /// The records of a partition that are finished, from the start offset on.
 pub struct Finished {
@@ -49,7 +39,7 @@ pub fn may_pass(error: &ClientError) -> bool {
 pub async fn read(source: &mut Cluster, group: &str, offsets: &Offsets, ends: &Ends) -> Result<Vec<Finished>> {
     let mut asked = Vec::new();
     for (partition, position) in offsets {
-        if let Some(backlog) = position.backlog
+        if let Some(backlog) = backlog(position)
             && let Some(end) = ends.get(partition)
         {
             asked.push((partition, backlog, position.offset..*end));
@@ -61,7 +51,7 @@ pub async fn read(source: &mut Cluster, group: &str, offsets: &Offsets, ends: &E
         requests.push((broker, read_request(group, partition.partition, *backlog)));
     }
     let mut finished = Vec::new();
-    for ((partition, _, bounds), response) in asked.into_iter().zip(call_all(source, &requests).await?) {
+    for ((partition, _, bounds), response) in asked.into_iter().zip(source.call_spread(&requests).await) {
         let state = response?.results.pop().and_then(|mut topic| topic.partitions.pop()).ok_or_else(unanswered)?;
         error::check(state.error_code, state.error_message.as_deref())?;
         let mut ranges = Vec::new();
@@ -93,7 +83,8 @@ pub async fn was_fetched(
 ) -> Result<bool> {
     let topic_id = metadata.topic_id(&partition.topic).ok_or_else(gone)?;
     let broker = coordinator(here, group, topic_id, partition.partition).await?;
-    let request = read_request(group, partition.partition, Backlog { topic_id, leader_epoch: LeaderEpoch(0) });
+    let state = ShareState { lag: None, topic_id, leader_epoch: LeaderEpoch(0) };
+    let request = read_request(group, partition.partition, state);
     let mut response = here.call_broker(broker, &request).await?;
     let state = response.results.pop().and_then(|mut topic| topic.partitions.pop()).ok_or_else(unanswered)?;
     if state.error_code == ErrorCode::FencedLeaderEpoch.code() {
@@ -163,11 +154,11 @@ async fn coordinators(
     partitions: &[(TopicId, PartitionIndex)],
 ) -> Result<Vec<i32>> {
     let keys = Vec::from_iter(partitions.iter().map(|(topic_id, index)| format!("{group}:{topic_id}:{index}")));
-    let keys = Vec::from_iter(keys.iter().map(String::as_str));
-    find_coordinators(cluster, SHARE, &keys).await?.into_iter().collect()
+    let mut found = cluster.coordinators(CoordinatorType::Share, &keys).await?;
+    keys.iter().map(|key| found.remove(key).unwrap_or_else(|| Err(unanswered()))).collect()
 }
 
-fn read_request(group: &str, partition: PartitionIndex, backlog: Backlog) -> read::ReadShareGroupStateRequest {
+fn read_request(group: &str, partition: PartitionIndex, backlog: ShareState) -> read::ReadShareGroupStateRequest {
     let partitions = vec![read::PartitionData { partition, leader_epoch: backlog.leader_epoch, ..Default::default() }];
     let topics = vec![read::ReadStateData { topic_id: backlog.topic_id, partitions, ..Default::default() }];
     read::ReadShareGroupStateRequest { group_id: group.to_owned(), topics, ..Default::default() }

@@ -17,6 +17,7 @@ use requests::FileSlice;
 use requests::admission::LONG_REQUEST_ENTRIES;
 use requests::list_response::ListResponse;
 use requests::text::{owned_or_none, text, topic_name};
+use wire::own_fields::{self, OmittedTopics};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::groups::PendingGroupReply;
@@ -89,6 +90,8 @@ struct GroupFetch {
     /// True if the request comes from a mirror. The response then has a tagged field on each offset that was committed
     /// by a mirror rather than by a consumer.
     tags_copies: bool,
+    /// True if the client asks for [`OmittedTopics`].
+    reports_omissions: bool,
 }
 
 /// The response for one group.
@@ -106,6 +109,7 @@ impl Node {
         require_stable: bool,
     ) -> GroupFetch {
         let tags_copies = group.unknown_tagged_fields.contains_key(&mirroring::TAG);
+        let reports_omissions = own_fields::is_requested::<OmittedTopics>(&group.unknown_tagged_fields);
         if !rights.group(AclOperation::Describe, &group.group_id) {
             let pending = Err(ErrorCode::GroupAuthorizationFailed);
             return GroupFetch {
@@ -114,6 +118,7 @@ impl Node {
                 unknown: Vec::new(),
                 pending,
                 tags_copies,
+                reports_omissions,
             };
         }
         let published = self.published();
@@ -159,13 +164,13 @@ impl Node {
             require_stable,
         };
         let pending = self.groups.send(&group.group_id, request);
-        GroupFetch { group: group.group_id, requested: group.topics, unknown, pending, tags_copies }
+        GroupFetch { group: group.group_id, requested: group.topics, unknown, pending, tags_copies, reports_omissions }
     }
 }
 
 impl GroupFetch {
     async fn finish(self, node: &Node, rights: &Authorization, by_id: bool) -> GroupOffsets {
-        let Self { group, requested, unknown, pending, tags_copies } = self;
+        let Self { group, requested, unknown, pending, tags_copies, reports_omissions } = self;
         let fetched = match coordinator_result(pending).await {
             Ok(fetched) => fetched,
             // The fetch waited for an offset commit that was not replicated in time. Report this as NOT_COORDINATOR.
@@ -179,9 +184,11 @@ impl GroupFetch {
             Err(error) => response.with_error_code(error.code()),
             Ok(topics) => {
                 let published = node.published();
+                let mut omitted = OmittedTopics::default();
                 let topics = topics.into_iter().filter_map(|mut topic| {
                     // If all topics were requested, leave out those that the client may not describe.
                     if requested.is_none() && !rights.topic(AclOperation::Describe, &topic.name) {
+                        omitted.has_any = true;
                         return None;
                     }
                     if by_id && topic.id.is_zero() {
@@ -190,7 +197,11 @@ impl GroupFetch {
                     }
                     Some(to_topic_response(topic, by_id, tags_copies))
                 });
-                response.with_topics(topics.chain(unknown).collect())
+                let mut response = response.with_topics(topics.chain(unknown).collect());
+                if reports_omissions {
+                    own_fields::insert(&mut response.unknown_tagged_fields, &omitted);
+                }
+                response
             }
         };
         GroupOffsets { response, requested }

@@ -15,6 +15,7 @@ use wire::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsResponse, DescribeShareGroupOffsetsResponseGroup as Group,
     DescribeShareGroupOffsetsResponsePartition as Partition, DescribeShareGroupOffsetsResponseTopic as Topic,
 };
+use wire::own_fields::{self, OmittedTopics, OwnField as _};
 use wire::{Context, Handle, HandlerResponse};
 
 use super::code_and_message;
@@ -39,18 +40,27 @@ impl Handle<DescribeShareGroupOffsetsRequest> for Node {
         let Some(node) = self.me() else { return HandlerResponse::Close };
         HandlerResponse::from_future(async move {
             for group in request.groups {
-                let group_id = group.group_id.clone();
+                let mut response = Group { group_id: group.group_id.clone(), ..Default::default() };
+                let reports_omissions = group.unknown_tags.contains_key(&OmittedTopics::TAG.cast_unsigned());
                 let described = match list.is_full() {
                     true => Err(ApiError::new(ErrorCode::PolicyViolation, TOO_LARGE)),
                     false => host::task::timeout_at(deadline, node.describe_share_offsets(&rights, group))
                         .await
                         .unwrap_or_else(|_| Err(ApiError::code(ErrorCode::CoordinatorNotAvailable))),
                 };
-                let (topics, error_code, error_message) = match described {
-                    Ok(topics) => (topics, 0, None),
-                    Err(error) => (vec![], error.code.code(), error.message),
-                };
-                list.push(&Element(Group { group_id, topics, error_code, error_message, ..Default::default() })).await;
+                match described {
+                    Ok((topics, omitted)) => {
+                        response.topics = topics;
+                        if reports_omissions {
+                            own_fields::insert_tag(&mut response.unknown_tags, &omitted);
+                        }
+                    }
+                    Err(error) => {
+                        response.error_code = error.code.code();
+                        response.error_message = error.message;
+                    }
+                }
+                list.push(&Element(response)).await;
             }
             list.finish()
         })
@@ -63,7 +73,7 @@ impl Node {
         &self,
         rights: &Authorization,
         group: RequestGroup,
-    ) -> Result<Vec<Topic>, ApiError> {
+    ) -> Result<(Vec<Topic>, OmittedTopics), ApiError> {
         let id = group.group_id;
         if !crate::share::is_enabled(&self.metadata) {
             return Err(ApiError::code(ErrorCode::UnsupportedVersion));
@@ -71,6 +81,7 @@ impl Node {
         if !rights.group(AclOperation::Describe, &id) {
             return Err(ApiError::code(ErrorCode::GroupAuthorizationFailed));
         }
+        let mut omitted = OmittedTopics::default();
         let mut topics: Vec<Topic> = match group.topics {
             Some(requested) => {
                 let topics =
@@ -87,8 +98,10 @@ impl Node {
             None => {
                 let known = coordinator_result(self.groups.send(&id, ShareGroupPartitions(id.clone()))).await;
                 let known = known.map_err(|error| ApiError::new(error, error.message()))?.into_iter();
-                let visible = known.filter(|it| rights.lists(AclOperation::Describe, ResourceType::Topic, &it.name));
-                visible.map(|it| absent(Some(it.id), it.name, it.partitions)).collect()
+                let (visible, hidden): (Vec<_>, Vec<_>) =
+                    known.partition(|it| rights.lists(AclOperation::Describe, ResourceType::Topic, &it.name));
+                omitted.has_any = !hidden.is_empty();
+                visible.into_iter().map(|it| absent(Some(it.id), it.name, it.partitions)).collect()
             }
         };
         // Kafka's persister throws an exception for an empty group id.
@@ -99,7 +112,7 @@ impl Node {
         if !model::java_trim(&id).is_empty() {
             self.fill_share_offsets(&id, &mut topics).await;
         }
-        Ok(topics)
+        Ok((topics, omitted))
     }
 
     /// Fills in each partition's start offset, which comes from its share coordinator, and its lag, which needs the end
