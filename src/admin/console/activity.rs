@@ -8,7 +8,7 @@ use crate::layout::table::Table;
 use crate::layout::{self, format};
 
 /// Renders the page section that lists a group's latest rebalance events, newest first.
-pub fn rebalances(events: Result<Vec<GroupEvent>, ToolError>) -> Html {
+pub fn rebalances(events: &[GroupEvent]) -> Html {
     let table = Table::<GroupEvent>::new("The coordinator has no rebalance history.")
         .text("Time", |it| format::time(it.time_ms))
         .text("Event", |it| html! { (it.reason) })
@@ -17,8 +17,8 @@ pub fn rebalances(events: Result<Vec<GroupEvent>, ToolError>) -> Html {
         .text("Host", |it| html! { (it.host.trim_start_matches('/')) })
         .wide()
         .stacked();
-    let newest_first = events.map(|events| events.into_iter().rev().collect::<Vec<_>>());
-    layout::card("Why it rebalanced", or_missing(newest_first, |events| table.all(&events)))
+    let newest_first = Vec::from_iter(events.iter().rev().cloned());
+    layout::card("Why it rebalanced", table.all(&newest_first))
 }
 
 /// Returns the section of a topic's page that lists its producers, the busiest first.

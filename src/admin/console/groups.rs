@@ -2,10 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::time::Duration;
 
 use maud::{Html, html};
-use model::TopicPartition;
 use model::acl::AclOperation;
 use sorting::Collect as _;
 use tools::queries::{
@@ -18,10 +16,6 @@ use crate::layout::table::{self, Table};
 use crate::layout::{self, Tone, View, format, link};
 use crate::visit::Visit;
 use crate::{activity, charts, in_flight};
-
-/// The total time allowed for fetching the first unread record of every partition. The page shows each record's age as
-/// "Lag in time".
-const LAG_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A group in a list.
 pub struct Row {
@@ -42,7 +36,13 @@ pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
             let filter = table::filter(request, "name", &mut listed, |group| group.name.clone());
             let needed = table::needed(request, listed.len());
             let rows = with_lags(visit, listed, needed, None).await;
-            layout::card_with(&title, filter, table().paged(request, rows))
+            let content = html! {
+                (table().paged(request, rows))
+                @if !visit.may(AclOperation::Describe) {
+                    footer.quiet { "Only the groups that you may describe are listed." }
+                }
+            };
+            layout::card_with(&title, filter, content)
         }
         Err(error) => or_missing(Err(error), |()| html! {}),
     };
@@ -104,21 +104,6 @@ fn time(seconds: Option<Amount>) -> String {
     format::known(seconds, |seconds| seconds.text(duration))
 }
 
-/// Replaces the coordinator's estimates with the ages of the first unread records, where the login can read those. The
-/// records also tell the lag in time beside Apache Kafka, and in a share group.
-async fn measure_time_lags(visit: &mut Visit<'_>, offsets: &mut [PartitionOffset]) -> Result<(), Failure> {
-    let timestamps = queries::first_unread_timestamps(visit.connect().await?, offsets, LAG_TIMEOUT).await;
-    let now = host::clock::now();
-    for offset in offsets {
-        if let Some(timestamp) = timestamps.get(&TopicPartition::new(offset.topic.as_str(), offset.partition))
-            && *timestamp <= now.0
-        {
-            offset.lag_seconds = Some(Amount { value: (now.0 - timestamp) / 1_000, is_lower_bound: false });
-        }
-    }
-    Ok(())
-}
-
 fn state(state: &str) -> Html {
     let tone = match state {
         "Stable" => Tone::Good,
@@ -159,30 +144,29 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let (request, name) = (visit.request, visit.required("name")?);
     let view =
         |content| View { refresh: charts::REFRESH, ..View::new(name, "Groups", content).under("Groups", "/groups") };
-    let mut group = match queries::described_groups(&mut visit.cluster, &[name.to_owned()]).await {
-        Ok(mut groups) => groups.pop().ok_or_else(|| Failure::NotFound(format!("group {name} does not exist")))?,
+    let group = match queries::described_group(&mut visit.cluster, name).await {
+        Ok(group) => group,
         // The page reloads itself until the group has a coordinator again.
         Err(error) if failure::status(&error) == StatusCode::BAD_GATEWAY => {
             return Ok(view(or_missing(Err(error), |()| html! {})));
         }
         Err(error) => return Err(error.into()),
     };
-    let rebalances = activity::rebalances(queries::group_events(&mut visit.cluster, &group).await);
     let mut warnings = queries::group_warnings(&mut visit.cluster, &[group.coordinator]).await;
     warnings.retain(|warning| warning.group == name);
-    let rights = queries::group_rights(&mut visit.cluster, &group).await.unwrap_or_default();
-    let needed = table::needed(request, group.offsets.len());
-    measure_time_lags(visit, &mut group.offsets[needed]).await?;
-    let lag = Lag::of(&group.offsets);
     let committed = group.offsets.iter().filter(|it| it.committed_offset.is_some()).count();
     let deliveries = queries::in_flight(&mut visit.cluster, &group).await.unwrap_or_else(|error| {
         visit.cluster.missing().add_entries("the records in flight", &error);
         None
     });
+    let mut member_count = format::count(group.members.len());
+    if group.are_members_hidden {
+        member_count = format::UNKNOWN.to_owned();
+    }
     let mut figures = vec![
-        ("Lag in records", records(lag)),
-        ("Lag in time", time(lag.and_then(|lag| lag.seconds))),
-        ("Members", format::count(group.members.len())),
+        ("Lag in records", records(group.lag)),
+        ("Lag in time", time(group.lag_seconds)),
+        ("Members", member_count),
         ("Partitions", format::count(group.offsets.len())),
         ("Coordinator", format!("Broker {}", group.coordinator)),
     ];
@@ -198,13 +182,13 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
         (layout::card_with("Members", assignor, members(&group)))
         (layout::card("Offsets", offsets(request, &group)))
         @if !group.topology.is_empty() { (layout::card("Topology", topology(&group.topology))) }
-        (rebalances)
+        @if !group.are_members_hidden { (activity::rebalances(&group.events)) }
     };
     let actions = html! {
-        @if rights.allow(AclOperation::Read) {
+        @if group.rights.allow(AclOperation::Read) {
             (layout::button("Reset the offsets…", &link("/seek", &[("group", name)])))
         }
-        @if rights.allow(AclOperation::Delete) {
+        @if group.rights.allow(AclOperation::Delete) {
             (layout::button("Delete the group…", &link("/delete-group", &[("group", name)])))
         }
     };
@@ -213,6 +197,9 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
 }
 
 fn members(group: &DescribedGroup) -> Html {
+    if group.are_members_hidden {
+        return layout::empty("The members are hidden, because they read a topic that you may not describe.");
+    }
     let table = Table::<Member>::new("The group has no members.")
         .text("Client", |it| html! { (it.client_id) })
         .text("Host", |it| html! { (it.host.trim_start_matches('/')) })
@@ -270,7 +257,11 @@ fn topology(subtopologies: &[Subtopology]) -> Html {
 fn offsets(request: &Request, group: &DescribedGroup) -> Html {
     let members = group.members.iter().map(|member| (&member.id, member)).collect_map();
     let is_share = group.group.is_share();
-    let if_empty = if is_share { "The group has not started in any partition." } else { "No offsets are committed." };
+    let if_empty = match group.gap {
+        Some(_) => "No offsets are committed in the topics that you may describe.",
+        None if is_share => "The group has not started in any partition.",
+        None => "No offsets are committed.",
+    };
     let table = Table::<&PartitionOffset>::new(if_empty)
         .text("Partition", |it| html! { (layout::topic_link(&it.topic)) " " span.tag { (it.partition) } })
         .by_text(|it| &it.topic);
@@ -287,7 +278,8 @@ fn offsets(request: &Request, group: &DescribedGroup) -> Html {
         .wide()
         .number("End offset", |it| it.end_offset, format::number)
         .wide()
-        .number("Lag", |it| it.lag, format::number)
+        .right("Lag", |it| html! { (format::known(it.shown_lag(), |lag| lag.text(format::number))) })
+        .by_number(|it| Some(it.shown_lag()?.value))
         .right("Lag in time", |it| html! { (time(it.lag_seconds)) })
         .by_number(|it| Some(it.lag_seconds?.value))
         .paged(request, group.offsets.iter().collect())
@@ -295,6 +287,8 @@ fn offsets(request: &Request, group: &DescribedGroup) -> Html {
 
 #[cfg(test)]
 mod tests {
+    use model::TopicPartition;
+
     use super::*;
 
     #[test]

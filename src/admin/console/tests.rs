@@ -5,6 +5,7 @@ mod confirmations;
 mod consequences;
 mod groups;
 mod hidden;
+mod lag;
 mod mirrors;
 mod records;
 mod replication;
@@ -16,6 +17,7 @@ mod test_port;
 mod traffic;
 mod usage;
 mod users;
+mod verdicts;
 
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -266,6 +268,10 @@ async fn a_live_transaction_with_a_hidden_id_is_not_shown_as_hanging() {
     }
     let (_, page) = get(&console, request("/transactions", &[], None)).await;
     assert!(page.contains("orders") && !page.contains("hanging") && !page.contains("/abort"), "{page}");
+    assert!(page.contains("unknown, or hidden by ACLs: the login may not describe all transactional ids"), "{page}");
+    let fields = [("topic", "orders"), ("partition", "0"), ("offset", "0")];
+    let (_, page) = get(&console, request("/abort", &fields, None)).await;
+    assert!(page.contains("unknown, or hidden by ACLs") && token(&page).is_none(), "{page}");
     running.stop().await.unwrap();
 }
 

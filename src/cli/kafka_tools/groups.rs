@@ -105,6 +105,11 @@ impl Groups {
                 return Ok(groups.iter().map(|group| describe_state(group, &brokers)).collect());
             }
             let describe = if self.view.members { describe_members } else { describe_offsets };
+            for group in &groups {
+                if let Some(gap) = &group.gap {
+                    tracing::warn!("group {} may read further partitions: {gap}", group.group.name);
+                }
+            }
             return Ok(groups.iter().map(describe).collect());
         }
         let mut groups = queries::groups(&mut cluster).await?;
@@ -119,6 +124,10 @@ fn describe_offsets(group: &DescribedGroup) -> String {
         ["GROUP", "TOPIC", "PARTITION", "CURRENT-OFFSET", "LOG-END-OFFSET", "LAG", "CONSUMER-ID", "HOST", "CLIENT-ID"];
     let mut rows = vec![row(&titles)];
     for offset in &group.offsets {
+        // Kafka's tool has no row for a partition that is only subscribed to.
+        if offset.committed_offset.is_none() && group.readers(offset) == 0 {
+            continue;
+        }
         let numbers = [Some(offset.partition.into()), offset.committed_offset, offset.end_offset, offset.lag];
         let [partition, current, end, lag] = numbers.map(|number| number.map_or("-".to_owned(), |n| n.to_string()));
         let [id, host, client] = match group.members.iter().find(|member| Some(&member.id) == offset.member.as_ref()) {

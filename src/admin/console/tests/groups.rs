@@ -15,16 +15,22 @@ async fn commit(cluster: &mut Cluster, offset: i64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_time_lag_is_the_age_of_the_first_unread_record() {
-    let (_dir, running, console) = start(&[]).await;
+async fn the_time_lag_is_the_coordinators_estimate_on_every_page() {
+    let (_dir, running, console) = start(&[("ottla.group.stall.ms", "2000")]).await;
     let mut cluster = connect(&console).await;
-    // Write a batch larger than the console's per-partition fetch size. The console should still read the timestamps.
-    write(&mut cluster, "orders", &[("key", &*"x".repeat(10_000)); 6]).await;
-    // The timestamps are an hour apart, and the last one is the current time.
-    for (offset, lag, time) in [(0, 6, "5 h"), (2, 4, "3 h"), (6, 0, "0 s")] {
-        commit(&mut cluster, offset).await;
-        let (_, page) = get(&console, request("/group", &[("name", "billing")], None)).await;
-        assert!(page.contains(&format!(">{lag}</td><td class=\"number\">{time}</td>")), "{page}");
+    // The first timestamp is five hours old, but the record has only just arrived.
+    write(&mut cluster, "orders", &[("key", "value"); 6]).await;
+    commit(&mut cluster, 0).await;
+    let deadline = host::clock::monotonic().plus_ms(60_000);
+    for path in ["/group", "/groups"] {
+        loop {
+            let (_, page) = get(&console, request(path, &[("name", "billing")], None)).await;
+            assert!(!page.contains(">5 h<") && host::clock::monotonic() < deadline, "{page}");
+            if page.contains(">6</td><td class=\"number\">at least ") {
+                break;
+            }
+            host::task::sleep(Duration::from_millis(100)).await;
+        }
     }
     running.stop().await.unwrap();
 }
@@ -40,7 +46,7 @@ async fn a_share_group_has_start_offsets_and_lag() {
     for part in [
         "Start offset",
         "Redeliveries</dt><dd>–<",
-        ">4</td><td class=\"number\">3 h</td>",
+        ">4</td><td class=\"number\">–</td>",
         "Reset the offsets",
         "Delete the group",
     ] {
@@ -115,36 +121,6 @@ async fn committed_offsets_are_not_taken_for_records_with_a_schema() {
     for path in ["/records", "/record"] {
         let (_, page) = get(&console, request(path, &place, None)).await;
         assert!(page.contains(r"billing\x00\x06orders") && !page.to_lowercase().contains("schema "), "{page}");
-    }
-    running.stop().await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_topic_that_the_login_may_not_read_does_not_hide_the_time_lag_of_another() {
-    let settings = [("offsets.topic.num.partitions", "1"), ("ottla.group.stall.ms", "2000")];
-    let (_dir, running, console) = start(&[&SECURED[..], &settings].concat()).await;
-    let mut root = connect_as(&console, "root").await;
-    for topic in ["orders", "salaries"] {
-        write(&mut root, topic, &[("key", "value"); 6]).await;
-    }
-    for line in [
-        "acl add --allow-principal=User:alice --operation=Describe --topic=salaries --group=billing",
-        "acl add --allow-principal=User:alice --operation=Read --topic=orders",
-        "group seek billing orders salaries --to-earliest",
-    ] {
-        let words = Vec::from_iter(line.split(' ').map(str::to_owned));
-        assert!(!tools::queries::run(connect_as(&console, "root").await, &words).await.unwrap().has_failures());
-    }
-    // The record tells the age in one topic, and the coordinator's estimate in the other.
-    let cells = [">6</td><td class=\"number\">5 h</td>", ">6</td><td class=\"number\">at least "];
-    let deadline = host::clock::monotonic().plus_ms(60_000);
-    loop {
-        let (_, page) = users::as_user(&console, "alice", request("/group", &[("name", "billing")], None)).await;
-        if cells.iter().all(|cell| page.contains(cell)) {
-            break;
-        }
-        assert!(host::clock::monotonic() < deadline, "{page}");
-        host::task::sleep(Duration::from_millis(100)).await;
     }
     running.stop().await.unwrap();
 }

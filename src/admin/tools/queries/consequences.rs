@@ -32,8 +32,8 @@ pub struct Forecast {
     topics: BTreeMap<String, TopicForecast>,
     /// The position of each group in the partitions that lose records; `None` if the groups are unknown.
     groups: Option<unread::Positions>,
-    /// True if the client may describe every group, so that `groups` lacks none.
-    sees_all_groups: bool,
+    /// Why `groups` may lack some groups.
+    groups_gap: Option<String>,
     /// Why it is not known what some topics lose.
     gap: Option<String>,
     /// True if it is not even known which topics are affected.
@@ -151,9 +151,9 @@ impl Forecast {
                 let groups = first_few(unread.iter().map(|it| format!("group {}", it.group)));
                 Some(format!("{loss}, not all read by {groups}"))
             }
-            Some(_) if self.sees_all_groups && has_groups => None,
-            Some(_) if self.sees_all_groups => Some(format!("{loss}, which no group has read")),
-            Some(_) => Some(format!("{loss}, and not all groups can be listed with this login")),
+            Some(_) if let Some(gap) = &self.groups_gap => Some(format!("{loss}, and {gap}")),
+            Some(_) if has_groups => None,
+            Some(_) => Some(format!("{loss}, which no group has read")),
             None => Some(format!("{loss}, and the groups cannot be listed")),
         }
     }
@@ -164,7 +164,7 @@ impl Forecast {
             removed = extent::measure(cluster, &cuts).await;
             segments::add_deferred(cluster, &cuts, &mut removed).await;
             if let Some(groups) = unread::groups(cluster, &removed).await {
-                self.sees_all_groups = groups.is_complete;
+                self.groups_gap = groups.gap;
                 self.groups = Some(groups.positions);
             }
         }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use client::admin::groups::ListedGroup;
 use client::cluster::Cluster;
 use client::protocol::topic_name;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
@@ -10,7 +11,6 @@ use model::ErrorCode;
 use model::acl::AclOperation;
 
 use crate::frame::error::{self, ToolError};
-use crate::queries::group::list::ListedGroup;
 
 /// Checks that the client may alter the cluster.
 ///

@@ -3,6 +3,7 @@
 use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;
 
+use client::admin::offsets::may_describe_any_topic;
 use client::cluster::{Cluster, CoordinatorType};
 use client::protocol::{string, topic_name};
 use kafka_protocol::messages::ConsumerGroupHeartbeatRequest;
@@ -48,7 +49,7 @@ async fn the_lag_is_a_lower_bound_while_an_assigned_partition_has_records_but_no
     let mut cluster = Cluster::open(vec![test.address.clone()], Default::default()).await.unwrap();
     let joined = cluster.call_coordinator(CoordinatorType::Group, "readers", &join, |it| it.error_code).await;
     assert_eq!(joined.unwrap().error_code, 0);
-    wait("the assignment", async || output("group describe readers").contains("\norders  3")).await;
+    wait("the assignment", async || output("group describe readers").contains("Stable")).await;
     assert!(output("group describe readers").contains("total lag: 0\n"), "empty partitions should count as 0");
     test.produce(0..1);
     assert!(output("group describe readers").contains("total lag: at least 0\n"));
@@ -83,6 +84,18 @@ async fn a_reset_waits_for_the_members_and_starts_from_their_last_commit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_reset_says_that_it_cannot_wait_for_consumers_that_assign_partitions() {
+    let shell = Shell::start(&[]).await;
+    assert!(!shell.ok("echo x | ottla produce t && ottla group seek by-hand t --to-latest").contains("assign()"));
+    assert!(
+        shell
+            .ok("ottla group seek by-hand --to-earliest --wait")
+            .contains("cannot wait for consumers that use assign()")
+    );
+    shell.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_reset_that_exceeds_a_batch_is_committed_in_pieces() {
     let shell = Shell::start(&[("num.partitions", "40")]).await;
     // Each offset's record repeats the name of the group.
@@ -103,5 +116,15 @@ async fn a_pattern_deletes_groups_unless_it_is_the_name_of_one() {
     shell.fails("ottla group delete b 'c*'", "no group matches c*");
     assert_eq!(shell.ok("ottla group delete a2 'a?' 2> notes"), "a2: deleted\na1: deleted\n");
     assert_eq!(shell.ok("ottla group list | cut -c1-2"), "GR\nb \n");
+    shell.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_login_learns_without_a_coordinator_whether_it_may_describe_any_topic() {
+    let shell = Shell::start(&[super::apply_together::ACLS[0], ("allow.everyone.if.no.acl.found", "true")]).await;
+    let mut cluster = Cluster::open(vec![shell.address()], Default::default()).await.unwrap();
+    assert!(may_describe_any_topic(&mut cluster).await.unwrap());
+    shell.ok("ottla acl add --allow-principal User:admin --operation Describe --topic '*'");
+    wait("the ACL", async || !may_describe_any_topic(&mut cluster).await.unwrap()).await;
     shell.running.stop().await.unwrap();
 }

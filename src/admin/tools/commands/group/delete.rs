@@ -1,7 +1,9 @@
 //! `ottla group delete` and `ottla group delete-offsets`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use client::admin::coordinators::{Coordinators, take};
+use client::admin::groups::{self, ListedGroup, ids};
 use client::cluster::{Cluster, CoordinatorType};
 use client::error::check;
 use client::leaders::by_topic;
@@ -12,15 +14,12 @@ use model::acl::AclOperation;
 use model::{ErrorCode, TopicPartition};
 use sorting::Collect as _;
 
-use super::describe;
 use crate::commands::completion;
 use crate::frame::error::{self, ToolError};
 use crate::frame::report::Report;
 use crate::frame::report::changes::Changes;
 use crate::frame::selection::{self, TopicPartitions};
-use crate::queries::group::coordinators::{Coordinators, ids};
-use crate::queries::group::list::{self, ListedGroup};
-use crate::queries::group::share;
+use crate::queries::group::{self, share};
 use crate::queries::rights;
 
 /// The options of `ottla group delete`.
@@ -54,8 +53,8 @@ pub async fn delete(cluster: &mut Cluster, args: &DeleteArgs) -> Result<Report, 
     let mut changes = Changes::new(args.dry_run);
     let mut results = BTreeMap::new();
     if args.dry_run {
-        for (name, found) in list::find_all(cluster, &args.groups).await? {
-            results.insert(name, found.map_err(ToolError::from).and_then(check_delete));
+        for (name, found) in groups::find(cluster, &args.groups).await? {
+            results.insert(name, found.proven().map_err(ToolError::from).and_then(check_delete));
         }
     } else {
         let request = |names: &[String]| DeleteGroupsRequest::default().with_groups_names(ids(names));
@@ -83,21 +82,26 @@ fn check_delete(found: Option<ListedGroup>) -> Result<(), ToolError> {
 
 pub async fn delete_offsets(cluster: &mut Cluster, args: &DeleteOffsetsArgs) -> Result<Report, ToolError> {
     let selected = selection::select(cluster, &args.partitions).await?;
-    if let Some(group) = list::find(cluster, &args.group).await?.filter(ListedGroup::is_share) {
-        return delete_share_offsets(cluster, &group, args).await;
+    let found = group::find(cluster, &args.group).await?;
+    if let Some(group) = &found
+        && group.is_share()
+    {
+        return delete_share_offsets(cluster, group, args).await;
     }
     let mut changes = Changes::new(args.dry_run);
     if args.dry_run {
-        let groups = describe::groups(cluster, std::slice::from_ref(&args.group)).await?;
-        let mut subscribed = BTreeSet::new();
-        for group in &groups {
-            rights::on_group(&group.group, AclOperation::Delete)?;
-            subscribed.extend(group.offsets.iter().filter(|it| it.member.is_some()).map(|it| it.topic.as_str()));
-        }
+        let absent = || ToolError::kafka(ErrorCode::GroupIdNotFound, format!("group {} does not exist", args.group));
+        let group = found.ok_or_else(absent)?;
+        rights::on_group(&group, AclOperation::Delete)?;
+        let description = take(&mut groups::describe(cluster, &[&group], false).await?, &group.name).proven()?;
+        let Some(subscribed) = description.ok_or_else(absent)?.topics else {
+            let message = format!("group {} does not report its topics while it rebalances: try again", group.name);
+            return Err(ToolError::kafka(ErrorCode::RebalanceInProgress, message));
+        };
         let topics = Vec::from_iter(by_topic(&selected).keys().map(ToString::to_string));
         let mut rights = rights::on_topics(cluster, &topics, AclOperation::Read).await?;
         for (topic, partitions) in by_topic(&selected) {
-            let result = match subscribed.contains(&*topic) {
+            let result = match subscribed.contains(&topic) {
                 true => error::check(ErrorCode::GroupSubscribedToTopic.code(), None),
                 false => rights.remove(&*topic).unwrap_or(Ok(())),
             };

@@ -3,27 +3,25 @@
 use std::collections::BTreeMap;
 
 use client::ClientError;
+use client::admin::Answer;
+use client::admin::coordinators::take;
+use client::admin::groups::{self, Description, ListedGroup, Scope};
 use client::cluster::Cluster;
-use client::protocol::string;
 use host::task::compiled_once;
-use kafka_protocol::messages::{ConsumerGroupDescribeRequest, DescribeGroupsRequest, GroupId};
 use model::{ErrorCode, TopicPartition};
 use serde::Serialize;
 use sorting::Collect as _;
-use wire::messages::share_group_describe::ShareGroupDescribeRequest;
-use wire::messages::streams_group_describe::StreamsGroupDescribeRequest;
 
 use super::events::{self, GroupEvent};
 use super::in_flight::{self, InFlight};
 use crate::commands::completion;
 use crate::frame::error::ToolError;
-use crate::frame::report::{Report, Table, lines};
-use crate::queries::group::coordinators::take;
+use crate::frame::report::{Report, Table, first_few, lines};
 use crate::queries::group::lag::{Amount, Lag};
-use crate::queries::group::list::{self, ListedGroup};
-use crate::queries::group::members::{self, Member, Membership};
-use crate::queries::group::offsets::{self, PartitionOffset};
+use crate::queries::group::members::Member;
+use crate::queries::group::offsets::{self, PartitionOffset, Progress};
 use crate::queries::group::streams::{Subtopology, Tasks};
+use crate::queries::group::{self, ShownGroup};
 use crate::queries::inventory::Rights;
 use crate::queries::notices::{GroupWarning, group_warnings};
 
@@ -57,18 +55,20 @@ pub struct DescribedGroups {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DescribedGroup {
     /// The name, type and state.
-    #[serde(flatten)]
+    #[serde(skip)]
     pub group: ListedGroup,
+    #[serde(flatten)]
+    shown: ShownGroup,
     /// The node id of the coordinator.
     pub coordinator: i32,
     /// The assignor that the members use; empty if the group has no members.
     pub assignor: String,
     /// The members.
     pub members: Vec<Member>,
-    /// The group's progress on each partition that has a committed offset or is assigned to a member.
+    /// The group's progress on each partition that has a committed offset, or belongs to a subscribed topic.
     pub offsets: Vec<PartitionOffset>,
-    /// The sum of the lags; null if `offsets` is empty, or a part of the sum is unknown. The lag of an assigned
-    /// partition is unknown while it has records but no committed offset.
+    /// The sum of the lags; null if `offsets` is empty, or a part of the sum is unknown. The lag of a partition
+    /// is unknown while it has records but no committed offset, or if the login may not describe its topic.
     pub total_lag: Option<i64>,
     /// How long the oldest unread record has been waiting, as the coordinator estimates it; null if that is unknown.
     pub lag_seconds: Option<Amount>,
@@ -81,22 +81,42 @@ pub struct DescribedGroup {
     /// The unfinished deliveries of a share group; only with `--in-flight`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub in_flight: Option<InFlight>,
+    /// The total lag, which may be a lower bound.
+    #[serde(skip)]
+    pub lag: Option<Lag>,
+    /// Why `offsets` may lack partitions that the group reads.
+    #[serde(skip)]
+    pub gap: Option<String>,
+    /// True if `members` is empty only because they read a topic that the login may not describe.
+    #[serde(skip)]
+    pub are_members_hidden: bool,
+    /// What the login may do with the group; known only from [`in_detail`].
+    #[serde(skip)]
+    pub rights: Rights,
 }
 
 impl DescribedGroup {
-    fn new(group: ListedGroup, membership: Membership, offsets: Vec<PartitionOffset>) -> Self {
-        let lag = Lag::of(&offsets);
+    /// `description` is `None` if the members are hidden.
+    fn new(group: ListedGroup, description: Option<Description>, progress: Progress) -> Self {
+        let lag = Lag::of(&progress);
+        let are_members_hidden = description.is_none();
+        let description = description.unwrap_or_default();
         Self {
             coordinator: group.coordinator,
+            shown: group.clone().into(),
             group,
-            assignor: membership.assignor,
-            members: membership.members,
-            offsets,
+            assignor: description.assignor,
+            members: description.members.into_iter().map(Member::from).collect(),
+            offsets: progress.rows.into_values().collect(),
             total_lag: lag.and_then(|lag| lag.records.complete()),
             lag_seconds: lag.and_then(|lag| lag.seconds),
-            topology: membership.topology,
-            events: events::of_history(membership.history),
+            topology: description.topology.iter().map(Subtopology::from).collect(),
+            events: events::of_history(description.history),
             in_flight: None,
+            lag,
+            gap: progress.gap,
+            are_members_hidden,
+            rights: Rights(description.operations),
         }
     }
 
@@ -141,42 +161,74 @@ pub async fn groups(cluster: &mut Cluster, names: &[String]) -> Result<Vec<Descr
     read(cluster, names, false).await
 }
 
-async fn read(cluster: &mut Cluster, names: &[String], with_events: bool) -> Result<Vec<DescribedGroup>, ToolError> {
+/// Describes a group with its rebalance events, and the login's rights on it.
+///
+/// # Errors
+/// As for [`groups()`].
+#[compiled_once]
+pub async fn in_detail(cluster: &mut Cluster, name: &str) -> Result<DescribedGroup, ToolError> {
+    read(cluster, &[name.to_owned()], true).await?.pop().ok_or_else(|| absent(name).into())
+}
+
+fn absent(name: &str) -> ClientError {
+    ClientError::kafka(ErrorCode::GroupIdNotFound, format!("group {name} does not exist"))
+}
+
+async fn read(cluster: &mut Cluster, names: &[String], with_details: bool) -> Result<Vec<DescribedGroup>, ToolError> {
     let mut results = BTreeMap::new();
     let mut listed = Vec::new();
     if names.is_empty() {
-        listed = list::groups(cluster).await?;
+        listed = group::list(cluster, Scope::All).await?;
     } else {
-        for (name, found) in list::find_all(cluster, names).await? {
-            let absent = || ClientError::kafka(ErrorCode::GroupIdNotFound, format!("group {name} does not exist"));
-            match found.and_then(|group| group.ok_or_else(absent)) {
-                Ok(group) => listed.push(group),
-                Err(error) => drop(results.insert(name, Err(error))),
+        for (name, found) in groups::find(cluster, names).await? {
+            match found.proven() {
+                Ok(Some(group)) => listed.push(group),
+                result => drop(results.insert(name, result.map(|_| None))),
             }
         }
     }
     let all = Vec::from_iter(&listed);
-    let mut memberships = members::of(cluster, &all, with_events).await?;
-    let answered = Vec::from_iter(all.into_iter().filter(|group| matches!(memberships.get(&group.name), Some(Ok(_)))));
-    let mut progress = offsets::progress(cluster, &answered, &memberships, None).await?;
+    let mut descriptions = groups::describe(cluster, &all, with_details).await?;
+    let mut progress = offsets::progress(cluster, &all, &descriptions, None).await?;
+    let is_partial = cluster.patience.is_partial();
+    let mut hidden = Vec::new();
     for group in listed {
         let name = group.name.clone();
-        let described = take(&mut memberships, &name)
-            .and_then(|membership| Ok(DescribedGroup::new(group, membership, take(&mut progress, &name)?)));
-        let was_deleted_meanwhile = described.as_ref().is_err_and(|error| error.is(ErrorCode::GroupIdNotFound));
-        if !(names.is_empty() && was_deleted_meanwhile) {
-            // While a group moves, two coordinators may list it. It is described once.
-            results.entry(name).or_insert(described);
-        }
+        let described = match (take(&mut descriptions, &name), take(&mut progress, &name)) {
+            (Answer::Known(found), Answer::Known(progress)) => {
+                Ok(Some(DescribedGroup::new(group, Some(found), progress)))
+            }
+            (Answer::Hidden(error), Answer::Known(progress)) if is_partial => {
+                cluster.missing().add_entries(format!("the members of group {name}"), &error);
+                Ok(Some(DescribedGroup::new(group, None, progress)))
+            }
+            (_, Answer::Hidden(_)) if is_partial && names.is_empty() => {
+                hidden.push(name);
+                continue;
+            }
+            (Answer::Hidden(error) | Answer::Unreachable(error), _)
+            | (_, Answer::Hidden(error) | Answer::Unreachable(error)) => Err(error),
+            (Answer::Absent, _) | (_, Answer::Absent) => Ok(None),
+        };
+        results.insert(name, described);
+    }
+    if !hidden.is_empty() {
+        let what = format!("these groups: {}", first_few(hidden));
+        cluster.missing().add_entries(what, &"this login cannot describe them");
     }
 
     let is_nothing_known = !names.is_empty() && results.values().all(Result::is_err);
     let order = if names.is_empty() { results.keys().cloned().collect() } else { names.to_vec() };
     let mut groups = Vec::new();
     for name in order {
-        let Some(result) = results.remove(&name) else { continue };
-        let group = if is_nothing_known { Some(result?) } else { cluster.tolerate(format!("group {name}"), result)? };
-        groups.extend(group);
+        match results.remove(&name) {
+            Some(Ok(Some(group))) => groups.push(group),
+            Some(Ok(None)) if !names.is_empty() => return Err(absent(&name).into()),
+            // The group was deleted after it was listed, or it is named twice.
+            Some(Ok(None)) | None => {}
+            Some(Err(error)) if is_nothing_known => return Err(error.into()),
+            Some(Err(error)) => groups.extend(cluster.tolerate(format!("group {name}"), Err(error))?),
+        }
     }
     Ok(groups)
 }
@@ -195,14 +247,14 @@ fn text(group: &DescribedGroup) -> String {
                 offset.partition.to_string(),
                 number(offset.committed_offset),
                 number(offset.end_offset),
-                number(offset.lag),
+                offset.shown_lag().map(|lag| lag.to_string()).unwrap_or_default(),
                 offset.lag_seconds.map(|seconds| seconds.to_string()).unwrap_or_default(),
                 if is_share { group.readers(offset).to_string() } else { offset.member.clone().unwrap_or_default() },
             ]);
         }
         text += &table.to_string();
     }
-    if let Some(lag) = Lag::of(&group.offsets) {
+    if let Some(lag) = group.lag {
         text += &format!("total lag: {}\n", lag.records);
     }
     if let Some(seconds) = group.lag_seconds {
@@ -230,38 +282,6 @@ fn text(group: &DescribedGroup) -> String {
         text += &events::table(&group.events);
     }
     text
-}
-
-/// Returns the user's operations on a group of any type.
-///
-/// # Errors
-/// The coordinator does not respond.
-#[compiled_once]
-pub async fn group_rights(cluster: &mut Cluster, group: &DescribedGroup) -> Result<Rights, ToolError> {
-    let (name, coordinator) = (&group.group.name, group.coordinator);
-    let (ids, group_ids) = (vec![GroupId(string(name))], vec![name.clone()]);
-    let operations = match group.group.r#type.as_str() {
-        "consumer" => {
-            let request = ConsumerGroupDescribeRequest::default().with_group_ids(ids);
-            let request = request.with_include_authorized_operations(true);
-            cluster.call_broker(coordinator, &request).await?.groups.pop().unwrap_or_default().authorized_operations
-        }
-        "share" => {
-            let request =
-                ShareGroupDescribeRequest { group_ids, include_authorized_operations: true, ..Default::default() };
-            cluster.call_broker(coordinator, &request).await?.groups.pop().unwrap_or_default().authorized_operations
-        }
-        "streams" => {
-            let request =
-                StreamsGroupDescribeRequest { group_ids, include_authorized_operations: true, ..Default::default() };
-            cluster.call_broker(coordinator, &request).await?.groups.pop().unwrap_or_default().authorized_operations
-        }
-        _ => {
-            let request = DescribeGroupsRequest::default().with_groups(ids).with_include_authorized_operations(true);
-            cluster.call_broker(coordinator, &request).await?.groups.pop().unwrap_or_default().authorized_operations
-        }
-    };
-    Ok(Rights(operations))
 }
 
 /// Returns a table of the members' tasks.

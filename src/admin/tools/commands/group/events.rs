@@ -1,16 +1,10 @@
 //! The rebalance history of a group. Only Ottla's coordinators record it.
 
-use client::cluster::Cluster;
-use host::task::compiled_once;
 use serde::Serialize;
 use wire::own_fields::{self, GroupHistory};
 
-use super::describe::DescribedGroup;
-use crate::frame::error::ToolError;
 use crate::frame::report::Table;
 use crate::frame::time::format_datetime;
-use crate::queries::group::coordinators::take;
-use crate::queries::group::members;
 
 /// An event in a group's rebalance history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -28,16 +22,7 @@ pub struct GroupEvent {
     pub host: String,
 }
 
-/// Returns the latest events of a group, oldest first; none if the coordinator is an Apache Kafka broker.
-///
-/// # Errors
-/// The coordinator cannot be reached.
-#[compiled_once]
-pub async fn events(cluster: &mut Cluster, group: &DescribedGroup) -> Result<Vec<GroupEvent>, ToolError> {
-    let mut found = members::of(cluster, &[&group.group], true).await?;
-    Ok(of_history(take(&mut found, &group.group.name)?.history))
-}
-
+/// Returns the events of a history, oldest first. An Apache Kafka broker has no history.
 pub(super) fn of_history(history: Option<GroupHistory>) -> Vec<GroupEvent> {
     let event = |event: own_fields::GroupEvent| GroupEvent {
         time_ms: event.timestamp.0,

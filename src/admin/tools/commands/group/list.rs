@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use client::admin::groups::{ListedGroup, Scope};
 use client::cluster::Cluster;
 use client::leaders;
 use serde::Serialize;
@@ -12,7 +13,7 @@ use crate::frame::error::ToolError;
 use crate::frame::options::is_selected;
 use crate::frame::report::{Report, Table};
 use crate::queries::group::lag::{self, Amount};
-use crate::queries::group::list::{ListedGroup, groups};
+use crate::queries::group::{self, ShownGroup};
 
 /// The options of `ottla group list`.
 #[derive(Debug, clap::Args)]
@@ -23,7 +24,7 @@ pub struct ListArgs {
     /// Only groups of these types: classic, consumer, share or streams.
     #[arg(long, value_name = "TYPE", value_delimiter = ',')]
     r#type: Vec<String>,
-    /// Only groups that have offsets or assigned partitions in this topic, with their lag in it.
+    /// Only groups that have offsets in this topic or subscribe to it, with their lag in it.
     #[arg(long, add = completion::topics())]
     topic: Option<String>,
     /// Also shows the lag of each group, in records and in seconds.
@@ -35,8 +36,8 @@ pub struct ListArgs {
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct GroupList {
-    groups: Vec<ListedGroup>,
-    /// The total lag of each group that has offsets or assigned partitions, by name; null if a part of it is unknown.
+    groups: Vec<ShownGroup>,
+    /// The total lag of each group that has offsets or subscriptions, by name; null if a part of it is unknown.
     /// Only with `--lag` or `--topic`.
     #[serde(skip_serializing_if = "Option::is_none")]
     lags: Option<BTreeMap<String, Option<i64>>>,
@@ -47,7 +48,7 @@ pub struct GroupList {
 
 pub async fn list(cluster: &mut Cluster, args: &ListArgs) -> Result<Report, ToolError> {
     cluster.accept_partial_results();
-    let mut groups = groups(cluster).await?;
+    let mut groups = group::list(cluster, Scope::All).await?;
     groups.retain(|group| is_selected(&group.state, &args.state) && is_selected(&group.r#type, &args.r#type));
     let shows_lag = args.lag || args.topic.is_some();
     let mut table = Table::new(["GROUP", "TYPE", "STATE", "PROTOCOL"]);
@@ -67,6 +68,7 @@ pub async fn list(cluster: &mut Cluster, args: &ListArgs) -> Result<Report, Tool
         let seconds = lag.and_then(|lag| lag.seconds).map(|seconds| seconds.to_string());
         table.row([name, r#type, state, protocol, records.unwrap_or_default(), seconds.unwrap_or_default()]);
     }
+    let groups = groups.into_iter().map(ShownGroup::from).collect();
     let mut list = GroupList { groups, lags: None, lag_seconds: None };
     if shows_lag {
         list.lags = Some(lags.iter().map(|(name, lag)| (name.clone(), lag.records.complete())).collect_map());

@@ -7,6 +7,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use client::ClientError;
+use client::admin;
+use client::admin::coordinators::take;
+use client::admin::groups::{self, ListedGroup};
 use client::cluster::{Cluster, CoordinatorType};
 use client::consumer::offsets;
 use client::leaders::{self, Results};
@@ -19,9 +22,8 @@ use crate::commands::completion;
 use crate::frame::error::{ErrorReport, ToolError};
 use crate::frame::report::{DRY_RUN, Report, Table, note};
 use crate::frame::selection::{self, TopicPartitions};
-use crate::queries::group::coordinators::take;
-use crate::queries::group::list::{self, ListedGroup};
-use crate::queries::group::{members, share};
+use crate::queries::group::offsets::MAY_BE_HIDDEN;
+use crate::queries::group::{self, share};
 use crate::queries::rights;
 use target::Target;
 
@@ -50,6 +52,7 @@ pub struct SeekArgs {
     /// Waits until the group has no members, and then computes and commits the offsets.
     ///
     /// Start this command, and then restart the application. All its instances must be down at the same moment.
+    /// Consumers that use assign() are not members, so this cannot wait for them: stop them first.
     #[arg(long, conflicts_with = "export")]
     wait: bool,
     /// Shows the new offsets and changes nothing. The group may have members.
@@ -104,6 +107,13 @@ pub async fn seek(cluster: &mut Cluster, args: &SeekArgs) -> Result<Report, Tool
         // With `--wait`, a missing right should show before the application is stopped.
         plan.check_rights(cluster).await?;
     }
+    if args.wait && plan.running_group().is_none() && !plan.is_share(args) {
+        note(format!(
+            "group {} has no members to wait for; --wait cannot wait for consumers that use assign(), and if one is \
+             running, its next commit undoes the reset",
+            args.group
+        ));
+    }
     if args.dry_run || args.export {
         return Ok(plan.report(args, Results::new()));
     }
@@ -140,29 +150,28 @@ async fn wait_until_empty(cluster: &mut Cluster, group: &ListedGroup) -> Result<
     loop {
         host::task::sleep(POLL_INTERVAL).await;
         group.coordinator = cluster.coordinator(CoordinatorType::Group, &group.name).await?;
-        match take(&mut members::of(cluster, &[&group], false).await?, &group.name) {
-            Ok(membership) if membership.members.is_empty() => return Ok(()),
-            Ok(_) => {}
-            Err(error) if error.is(ErrorCode::GroupIdNotFound) => return Ok(()),
-            Err(error) => return Err(error.into()),
+        let description = take(&mut groups::describe(cluster, &[&group], false).await?, &group.name).proven()?;
+        if description.is_none_or(|description| description.members.is_empty()) {
+            return Ok(());
         }
     }
 }
 
 impl Plan {
     async fn make(cluster: &mut Cluster, args: &SeekArgs, listed: Option<&Offsets>) -> Result<Self, ToolError> {
-        let group = list::find(cluster, &args.group).await?;
+        let group = group::find(cluster, &args.group).await?;
         if let Some(group) = &group
             && args.share
             && !group.is_share()
         {
             return Err(ToolError::Usage(format!("--share: group {} is a {} group", group.name, group.r#type)));
         }
-        let old = current_offsets(cluster, &args.group, group.as_ref()).await?;
         let selected = match args.partitions.as_slice() {
             [] => None,
             arguments => Some(selection::select(cluster, arguments).await?),
         };
+        let needs_all = selected.is_none() && !args.target.has_own_partitions();
+        let old = current_offsets(cluster, group.as_ref(), needs_all).await?;
         let new = args.target.offsets(cluster, listed, selected, &old).await?;
         if new.is_empty() {
             return Err(ToolError::Usage("the group has no committed offsets: specify the topics".into()));
@@ -173,6 +182,10 @@ impl Plan {
     /// Returns the group if it has members.
     fn running_group(&self) -> Option<&ListedGroup> {
         self.group.as_ref().filter(|group| !group.is_empty())
+    }
+
+    fn is_share(&self, args: &SeekArgs) -> bool {
+        args.share || self.group.as_ref().is_some_and(ListedGroup::is_share)
     }
 
     async fn check_rights(&self, cluster: &mut Cluster) -> Result<(), ToolError> {
@@ -187,7 +200,7 @@ impl Plan {
         let all_fail = |offsets: &Offsets, error: ClientError| {
             offsets.keys().map(|partition| (partition.clone(), Err(error.clone()))).collect_map()
         };
-        if args.share || self.group.as_ref().is_some_and(ListedGroup::is_share) {
+        if self.is_share(args) {
             return match share::seek(cluster, &args.group, &self.new).await {
                 Err(error) if is_refused_for_members(&error) => Ok(all_fail(&self.new, error)),
                 results => Ok(results?),
@@ -257,13 +270,27 @@ fn pieces(group: &str, offsets: &Offsets) -> Vec<Offsets> {
     pieces
 }
 
-/// Returns the committed offsets of a group, or the start offsets of a share group. `found` is the group's entry in the
-/// list of groups, if the group exists.
-async fn current_offsets(cluster: &mut Cluster, name: &str, found: Option<&ListedGroup>) -> Result<Offsets, ToolError> {
-    match found {
-        Some(group) if group.is_share() => share::start_offsets(cluster, group).await,
-        _ => Ok(offsets::committed(cluster, name).await?),
+/// Returns the committed offsets of a group, or the start offsets of a share group. A group that does not exist has
+/// none. If `needs_all` is true, fails if the group also has offsets in topics that the login may not describe.
+async fn current_offsets(
+    cluster: &mut Cluster,
+    group: Option<&ListedGroup>,
+    needs_all: bool,
+) -> Result<Offsets, ToolError> {
+    let Some(group) = group else { return Ok(Offsets::new()) };
+    let name = &group.name;
+    let Some(found) = take(&mut admin::offsets::of(cluster, &[group]).await, name).proven()? else {
+        return Ok(Offsets::new());
+    };
+    if needs_all && found.has_hidden_topics == Some(true) {
+        let message = format!("group {name} has offsets in topics that this login may not describe");
+        let advice = "name the topics, as in `ottla group seek GROUP TOPIC`, or use a login with rights on them all";
+        return Err(ToolError::kafka(ErrorCode::TopicAuthorizationFailed, format!("{message}; {advice}")));
     }
+    if needs_all && found.has_hidden_topics.is_none() && !admin::offsets::may_describe_any_topic(cluster).await? {
+        cluster.missing().add_detail(format!("any offsets of group {name} that ACLs hide"), &MAY_BE_HIDDEN);
+    }
+    Ok(found.select(|_| true)?)
 }
 
 fn csv(offsets: &[NewOffset]) -> String {

@@ -1,17 +1,16 @@
 //! How far groups have read the topics that lose records.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use client::ClientError;
+use client::admin::groups::{self, Description, Scope};
+use client::admin::{Answer, Gap, offsets};
 use client::cluster::Cluster;
-use client::leaders::Results;
-use model::acl::AclOperation;
-use model::{ErrorCode, TopicName, TopicPartition};
+use model::{TopicName, TopicPartition};
 use sorting::Collect as _;
 
 use super::extent::Removed;
-use crate::queries::group::{list, members, offsets, share};
-use crate::queries::inventory::cluster_rights;
+
+const HIDDEN: &str = "not all groups can be listed with this login";
 
 /// The next offset to read, by topic, group and partition.
 pub type Positions = BTreeMap<TopicName, BTreeMap<String, BTreeMap<i32, i64>>>;
@@ -19,8 +18,8 @@ pub type Positions = BTreeMap<TopicName, BTreeMap<String, BTreeMap<i32, i64>>>;
 /// The groups that the client may describe.
 pub struct Groups {
     pub positions: Positions,
-    /// False if there may be other groups.
-    pub is_complete: bool,
+    /// Why other groups may read these topics too; `None` if `positions` has them all.
+    pub gap: Option<String>,
 }
 
 /// Returns the groups of the topics that lose records; `None` if a coordinator does not report them.
@@ -28,66 +27,50 @@ pub async fn groups(cluster: &mut Cluster, removed: &BTreeMap<TopicPartition, Re
     let losing = removed.iter().filter(|(_, removed)| removed.records() > 0);
     let topics = losing.map(|(partition, _)| &partition.topic).collect_set();
     let mut all = Positions::new();
+    let mut gap = None;
     if topics.is_empty() {
-        return Some(Groups { positions: all, is_complete: true });
+        return Some(Groups { positions: all, gap });
     }
-    // Without Describe on the cluster, ListGroups silently leaves out the groups that the client may not describe.
-    let mut is_complete = cluster_rights(cluster).await.is_ok_and(|rights| rights.allow(AclOperation::Describe));
-    let gaps = cluster.missing().gaps();
-    let groups = list::groups(cluster).await.ok()?;
-    if cluster.missing().gaps() > gaps {
-        return None;
-    }
-    let (shares, others): (Vec<_>, Vec<_>) = groups.iter().partition(|group| group.is_share());
-    let mut found = offsets::committed(cluster, &others).await;
-    for (group, progress) in share::progress(cluster, &shares).await {
-        found.insert(group, progress.and_then(|progress| start_offsets(progress, &topics)));
-    }
-    for (group, offsets) in found {
-        let offsets = match offsets {
-            Ok(offsets) => offsets,
-            Err(error) if error.is(ErrorCode::GroupIdNotFound) => continue,
-            Err(error) if error.is(ErrorCode::GroupAuthorizationFailed) => {
-                is_complete = false;
-                continue;
-            }
-            Err(_) => return None,
-        };
-        for (partition, offset) in offsets {
-            if topics.contains(&partition.topic) {
-                let of_topic = all.entry(partition.topic).or_default();
-                of_topic.entry(group.clone()).or_default().insert(partition.partition.0, offset);
-            }
+    let (groups, gaps) = groups::list(cluster, Scope::All).await.ok()?.partial();
+    for reason in gaps {
+        match reason {
+            Gap::Hidden(_) => gap = Some(HIDDEN.to_owned()),
+            Gap::Unreachable { .. } => return None,
         }
     }
-    // A group also reads the topics that are assigned to its members, even before it has committed for them.
-    let has_offsets = |group: &str, topic: &TopicName| all.get(topic).is_some_and(|groups| groups.contains_key(group));
-    let mut active = others;
-    active.retain(|group| !group.is_empty() && !topics.iter().all(|topic| has_offsets(&group.name, topic)));
-    for (group, membership) in members::of(cluster, &active, false).await.ok()? {
-        match membership {
-            Ok(membership) => {
-                for partition in membership.assigned().filter(|partition| topics.contains(&partition.topic)) {
-                    all.entry(partition.topic.clone()).or_default().entry(group.clone()).or_default();
+    // The login may describe the topics that lose records, so the coordinators leave out no offset that matters here.
+    for (group, answer) in offsets::of(cluster, &Vec::from_iter(&groups)).await {
+        match answer {
+            Answer::Known(offsets) => {
+                for (partition, offset) in offsets.select(|it| topics.contains(&it.topic)).ok()? {
+                    let of_topic = all.entry(partition.topic).or_default();
+                    of_topic.entry(group.clone()).or_default().insert(partition.partition.0, offset);
                 }
             }
-            Err(error) if error.is(ErrorCode::GroupIdNotFound) => {}
-            Err(error) if error.is(ErrorCode::GroupAuthorizationFailed) => is_complete = false,
-            Err(_) => return None,
+            Answer::Absent => {}
+            Answer::Hidden(_) => gap = Some(HIDDEN.to_owned()),
+            Answer::Unreachable(_) => return None,
         }
     }
-    Some(Groups { positions: all, is_complete })
-}
-
-fn start_offsets(
-    progress: Results<share::Progress>,
-    topics: &BTreeSet<&TopicName>,
-) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
-    let mut offsets = BTreeMap::new();
-    for (partition, progress) in progress {
-        if topics.contains(&partition.topic) {
-            offsets.insert(partition, progress?.start_offset);
+    // A group also reads the topics that its members subscribe to, even before it has committed for them.
+    let has_offsets = |group: &str, topic: &TopicName| all.get(topic).is_some_and(|groups| groups.contains_key(group));
+    let mut active = Vec::from_iter(&groups);
+    active.retain(|group| !group.is_empty() && !topics.iter().all(|topic| has_offsets(&group.name, topic)));
+    for (group, answer) in groups::describe(cluster, &active, false).await.ok()? {
+        match answer {
+            Answer::Known(Description { topics: Some(subscribed), .. }) => {
+                for topic in subscribed.into_iter().filter(|topic| topics.contains(topic)) {
+                    all.entry(topic).or_default().entry(group.clone()).or_default();
+                }
+            }
+            Answer::Known(_) => gap = Some(format!("group {group} does not report its topics while it rebalances")),
+            Answer::Absent => {}
+            Answer::Hidden(_) => gap = Some(HIDDEN.to_owned()),
+            Answer::Unreachable(_) => return None,
         }
     }
-    Ok(offsets)
+    if let Some(gap) = &gap {
+        cluster.missing().add_detail("some groups that may not have read the records", gap);
+    }
+    Some(Groups { positions: all, gap })
 }

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use client::admin::Answer;
+use client::admin::coordinators::take;
+use client::admin::groups::{self, ListedGroup};
 use client::cluster::Cluster;
 use host::task::compiled_once;
-use model::ErrorCode;
 use serde::Serialize;
 
-use super::list::ListedGroup;
-use super::members;
-use super::offsets::{self, PartitionOffset};
+use super::offsets::{self, Progress};
 use crate::frame::error::ToolError;
 use crate::frame::report::first_few;
 
@@ -24,6 +24,9 @@ pub struct Amount {
 }
 
 impl Amount {
+    /// A number about which nothing is known.
+    pub const UNKNOWN: Self = Self { value: 0, is_lower_bound: true };
+
     /// Returns the number, unless it is only a lower bound.
     pub fn complete(self) -> Option<i64> {
         if self.is_lower_bound { None } else { Some(self.value) }
@@ -53,47 +56,33 @@ pub struct Lag {
 
 impl Lag {
     /// The lag of a group whose offsets are unknown.
-    const UNKNOWN: Self = Self { records: Amount { value: 0, is_lower_bound: true }, seconds: None };
+    const UNKNOWN: Self = Self { records: Amount::UNKNOWN, seconds: None };
 
-    /// Returns the total of these partitions; `None` if there are none. The total is a lower bound if a part of it is
-    /// unknown. Otherwise a consumer that hangs before its first commit would seem to have caught up.
-    pub fn of(offsets: &[PartitionOffset]) -> Option<Self> {
-        if offsets.is_empty() {
-            return None;
+    /// Returns the total of a group; `None` if the group is known to read nothing. The total is a lower bound if a part
+    /// of it is unknown. Otherwise a consumer that hangs before its first commit would seem to have caught up.
+    pub fn of(progress: &Progress) -> Option<Self> {
+        let has_gap = progress.gap.is_some();
+        if progress.rows.is_empty() {
+            return if has_gap { Some(Self::UNKNOWN) } else { None };
         }
-        let mut records = Amount::default();
-        let mut seconds = Amount::default();
-        for offset in offsets {
-            match offset.unread {
-                Some(unread) => records.value = records.value.saturating_add(unread),
-                None => records.is_lower_bound = true,
-            }
-            if let Some(known) = offset.lag_seconds {
-                seconds.value = seconds.value.max(known.value);
-                seconds.is_lower_bound |= known.is_lower_bound;
-            }
+        let mut records = Amount { value: 0, is_lower_bound: has_gap };
+        let mut seconds = records;
+        for row in progress.rows.values() {
+            records.value = records.value.saturating_add(row.unread.value);
+            records.is_lower_bound |= row.unread.is_lower_bound;
+            let known = row.lag_seconds.unwrap_or(Amount::UNKNOWN);
+            seconds.value = seconds.value.max(known.value);
+            seconds.is_lower_bound |= known.is_lower_bound;
         }
-        if offsets.iter().any(|offset| offset.lag_seconds.is_none()) {
-            if seconds.value == 0 {
-                return Some(Self { records, seconds: None });
-            }
-            seconds.is_lower_bound = true;
+        if seconds.value == 0 && progress.rows.values().any(|row| row.lag_seconds.is_none()) {
+            return Some(Self { records, seconds: None });
         }
         Some(Self { records, seconds: Some(seconds) })
     }
-
-    /// Returns this lag as a lower bound, for a group that may read further partitions.
-    fn at_least(mut self) -> Self {
-        self.records.is_lower_bound = true;
-        if let Some(seconds) = &mut self.seconds {
-            seconds.is_lower_bound = true;
-        }
-        self
-    }
 }
 
-/// Returns the lag of each group, on `topic` or on all topics. A group is omitted if it has neither offsets nor
-/// assigned partitions there, or if the client may not describe it.
+/// Returns the lag of each group, on `topic` or on all topics. A group is omitted if it reads nothing there. With a
+/// `topic`, it is also omitted if that is unknown, which [`Cluster::missing`] then says.
 ///
 /// # Errors
 /// A broker cannot be reached.
@@ -104,36 +93,38 @@ pub async fn lags(
     topic: Option<&str>,
 ) -> Result<BTreeMap<String, Lag>, ToolError> {
     let active = Vec::from_iter(groups.iter().filter(|group| !group.is_empty()));
-    let memberships = members::of(cluster, &active, false).await?;
-    let mut progress = offsets::progress(cluster, &Vec::from_iter(groups), &memberships, topic).await?;
+    let descriptions = groups::describe(cluster, &active, false).await?;
+    let mut progress = offsets::progress(cluster, &Vec::from_iter(groups), &descriptions, topic).await?;
     let mut lags = BTreeMap::new();
-    let mut hidden = Vec::new();
+    let mut refused = BTreeMap::<String, Vec<&str>>::new();
     for group in groups {
-        let (mut lag, error) = match (progress.remove(&group.name), memberships.get(&group.name)) {
-            (Some(Ok(offsets)), Some(Err(error))) => (Lag::of(&offsets).map(Lag::at_least), Some(error.clone())),
-            (Some(Ok(offsets)), _) => (Lag::of(&offsets), None),
-            (Some(Err(error)), _) => (None, Some(error)),
-            (None, _) => continue,
-        };
-        match error {
-            Some(error) if error.is_transient() => {
+        match take(&mut progress, &group.name) {
+            Answer::Known(progress) if topic.is_some() && progress.rows.is_empty() => continue,
+            Answer::Known(progress) => {
+                lags.extend(Lag::of(&progress).map(|lag| (group.name.clone(), lag)));
+                continue;
+            }
+            Answer::Absent => continue,
+            Answer::Unreachable(error) if error.is_transient() => {
                 let what = format!("the lag of the groups of broker {}", group.coordinator);
                 cluster.tolerate::<(), _>(what, Err(error))?;
-                // With a `topic`, leave the group out, because it is not even known whether the group reads that topic.
-                if topic.is_none() {
-                    lag = lag.or(Some(Lag::UNKNOWN));
-                }
             }
-            Some(error) if lag.is_none() && !error.is(ErrorCode::GroupIdNotFound) => hidden.push(&group.name),
-            _ => {}
+            Answer::Unreachable(error) => refused.entry(error.to_string()).or_default().push(&group.name),
+            Answer::Hidden(_) => {
+                refused.entry("this login cannot describe them".to_owned()).or_default().push(&group.name);
+            }
         }
-        if let Some(lag) = lag {
-            lags.insert(group.name.clone(), lag);
+        if topic.is_none() {
+            lags.insert(group.name.clone(), Lag::UNKNOWN);
         }
     }
-    if topic.is_some() && !hidden.is_empty() {
-        let what = format!("the topics of these groups: {}", first_few(hidden));
-        cluster.missing().add_entries(what, &"this login cannot describe them");
+    for (reason, names) in refused {
+        match topic {
+            Some(_) => {
+                cluster.missing().add_entries(format!("the topics of these groups: {}", first_few(names)), &reason)
+            }
+            None => cluster.missing().add_detail(format!("the lag of these groups: {}", first_few(names)), &reason),
+        }
     }
     Ok(lags)
 }

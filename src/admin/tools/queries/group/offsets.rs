@@ -2,22 +2,27 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use client::admin::Answer;
+use client::admin::coordinators::{Answers, take};
+use client::admin::groups::{Description, ListedGroup};
+use client::admin::offsets::{self, GroupOffsets};
 use client::cluster::Cluster;
-use client::consumer::offsets::offsets_of;
 use client::leaders::{self, EARLIEST, LATEST, Results};
 use host::task::compiled_once;
-use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
-use kafka_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse};
-use model::{ErrorCode, TopicPartition};
+use model::{TopicName, TopicPartition};
 use serde::Serialize;
 use sorting::Collect as _;
 
-use super::coordinators::{ByGroup, Coordinators, ids};
 use super::lag::Amount;
-use super::list::ListedGroup;
-use super::members::Membership;
-use super::{share, time_lag};
+use super::time_lag;
 use crate::frame::error::ToolError;
+use crate::frame::report::first_few;
+
+/// Why a group may have offsets that its coordinator has not reported.
+pub const MAY_BE_HIDDEN: &str =
+    "this login may describe only some topics, and the coordinator does not say whether it has left out others";
+const HIDDEN: &str = "this login may not describe all their topics";
+const REBALANCING: &str = "a classic group does not report its topics while it rebalances";
 
 /// The progress of a group on a partition.
 #[derive(Debug, Default, Serialize)]
@@ -39,28 +44,133 @@ pub struct PartitionOffset {
     /// The id of the member to which the partition is assigned. Absent in a share group, where there may be several.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub member: Option<String>,
-    /// What the partition adds to the total lag; `None` if that is unknown. Unlike `lag`, it is never negative, and it
-    /// is 0 for a partition that is deleted, or that is empty and has no committed offset.
+    /// What the partition adds to the total lag. Unlike `lag`, it is never negative, and it is 0 for a partition that
+    /// is deleted, or that is empty and has no committed offset.
     #[serde(skip)]
-    pub unread: Option<i64>,
+    pub unread: Amount,
 }
 
-/// The rows of one group.
-pub(crate) type Rows = BTreeMap<TopicPartition, PartitionOffset>;
-
-/// Returns the committed offsets of each group.
-pub async fn committed(cluster: &mut Cluster, groups: &[&ListedGroup]) -> ByGroup<BTreeMap<TopicPartition, i64>> {
-    let group = |id| OffsetFetchRequestGroup::default().with_group_id(id).with_topics(None);
-    let request =
-        |names: &[String]| OffsetFetchRequest::default().with_groups(ids(names).into_iter().map(group).collect());
-    let entries = |response: OffsetFetchResponse| {
-        response.groups.into_iter().map(|group| (group.group_id.to_string(), offsets_of(group))).collect_map()
-    };
-    Coordinators::of(groups.iter().copied()).call(cluster, request, entries).await
+impl PartitionOffset {
+    /// Returns the lag to show; `None` if nothing is known about it.
+    pub fn shown_lag(&self) -> Option<Amount> {
+        match self.lag {
+            Some(value) => Some(Amount { value, is_lower_bound: false }),
+            None if self.unread.value > 0 => Some(self.unread),
+            None => None,
+        }
+    }
 }
 
-/// Returns the progress of each group on the partitions in which it has an offset, or which are assigned to a member in
-/// `memberships`. With a `topic`, all other topics are left out.
+/// The progress of a group on all its partitions.
+#[derive(Debug, Default)]
+pub struct Progress {
+    /// The partitions in which the group has an offset, and all partitions of the topics that it subscribes to.
+    pub rows: BTreeMap<TopicPartition, PartitionOffset>,
+    /// Why the group may read further partitions; `None` if `rows` has them all.
+    pub gap: Option<String>,
+    /// The topics of which the group reads every partition.
+    subscribed: BTreeSet<TopicName>,
+    /// True if the group is not rebalancing, so that nobody reads a subscribed partition without a member.
+    is_stable: bool,
+}
+
+impl Progress {
+    fn row(&mut self, partition: &TopicPartition) -> &mut PartitionOffset {
+        self.rows.entry(partition.clone()).or_insert_with(|| PartitionOffset {
+            topic: partition.topic.to_string(),
+            partition: partition.partition.0,
+            unread: Amount::UNKNOWN,
+            ..PartitionOffset::default()
+        })
+    }
+
+    fn add_offsets(&mut self, cluster: &Cluster, offsets: &GroupOffsets) {
+        cluster.missing().add_partitions("the lag and offsets", true, leaders::failures(&offsets.partitions));
+        for (partition, position) in &offsets.partitions {
+            let row = self.row(partition);
+            if let Ok(position) = position {
+                row.committed_offset = Some(position.offset);
+                // The coordinator of a share group computes the lag itself.
+                row.lag = position.share.and_then(|state| state.lag);
+            }
+        }
+    }
+
+    fn add_members(&mut self, group: &ListedGroup, description: Option<&Answer<Description>>) {
+        match description {
+            Some(Answer::Known(Description { members, topics: Some(topics), is_stable, .. }))
+                if !members.is_empty() =>
+            {
+                self.subscribed.clone_from(topics);
+                self.is_stable = *is_stable && !group.is_share();
+                for member in members {
+                    for partition in &member.assigned {
+                        let row = self.row(partition);
+                        if !group.is_share() {
+                            row.member = Some(member.id.clone());
+                        }
+                    }
+                }
+                return;
+            }
+            Some(Answer::Known(Description { topics: None, .. })) => self.gap = Some(REBALANCING.to_owned()),
+            Some(Answer::Hidden(_)) => self.gap = Some(HIDDEN.to_owned()),
+            Some(Answer::Unreachable(error)) => self.gap = Some(error.to_string()),
+            Some(Answer::Known(_) | Answer::Absent) | None => {}
+        }
+        // Members subscribe to whole topics. A group that has never had a member consists of consumers that assign
+        // partitions by hand, and these may leave the other partitions to someone else.
+        if !group.protocol.is_empty() {
+            self.subscribed = self.rows.keys().map(|partition| partition.topic.clone()).collect_set();
+        }
+    }
+
+    fn add_subscribed_partitions(&mut self, counts: &BTreeMap<TopicName, Answer<i32>>) {
+        for topic in self.subscribed.clone() {
+            match &counts[&topic] {
+                Answer::Known(count) => {
+                    for index in 0..*count {
+                        self.row(&TopicPartition::new(topic.clone(), index));
+                    }
+                }
+                Answer::Absent => {}
+                Answer::Hidden(_) => self.gap = Some(HIDDEN.to_owned()),
+                Answer::Unreachable(error) => self.gap = Some(format!("topic {topic}: {error}")),
+            }
+        }
+    }
+
+    fn add_lags(&mut self, group: &ListedGroup, starts: &Results<i64>, ends: &Results<i64>) {
+        for (partition, row) in &mut self.rows {
+            let end = match ends.get(partition).cloned().map(leaders::answer) {
+                Some(Answer::Known(end)) => end,
+                Some(Answer::Absent) => {
+                    row.unread = Amount::default();
+                    continue;
+                }
+                Some(Answer::Hidden(_) | Answer::Unreachable(_)) | None => continue,
+            };
+            row.end_offset = Some(end);
+            if !group.is_share() {
+                row.lag = row.committed_offset.map(|committed| end - committed);
+            }
+            if let Some(lag) = row.lag {
+                row.unread = Amount { value: lag.max(0), is_lower_bound: false };
+            } else if let (None, Some(Ok(start))) = (row.committed_offset, starts.get(partition)) {
+                // Without a commit, nothing tells how far a member has read. But if there is no member, then all the
+                // records are waiting.
+                if *start >= end {
+                    row.unread = Amount::default();
+                } else if self.is_stable && row.member.is_none() {
+                    row.unread.value = end - start;
+                }
+            }
+        }
+    }
+}
+
+/// Returns the progress of each group. `descriptions` must have the groups that have members. With a `topic`, all other
+/// topics are left out. The gaps are also recorded in [`Cluster::missing`].
 ///
 /// # Errors
 /// The leaders cannot be looked up.
@@ -68,113 +178,93 @@ pub async fn committed(cluster: &mut Cluster, groups: &[&ListedGroup]) -> ByGrou
 pub async fn progress(
     cluster: &mut Cluster,
     groups: &[&ListedGroup],
-    memberships: &ByGroup<Membership>,
+    descriptions: &Answers<Description>,
     topic: Option<&str>,
-) -> Result<ByGroup<Vec<PartitionOffset>>, ToolError> {
-    let is_wanted = |partition: &TopicPartition| topic.is_none_or(|topic| *partition.topic == *topic);
-    let mut all = positions(cluster, groups, &is_wanted).await;
+) -> Result<Answers<Progress>, ToolError> {
+    let mut answers = Answers::new();
+    let mut asked = Vec::new();
     for group in groups {
-        let (Some(Ok(rows)), Some(Ok(membership))) = (all.get_mut(&group.name), memberships.get(&group.name)) else {
-            continue;
+        match descriptions.get(&group.name) {
+            // Do not wait for the same coordinator again.
+            Some(Answer::Unreachable(error)) if error.is_transient() => {
+                answers.insert(group.name.clone(), Answer::Unreachable(error.clone()));
+            }
+            _ => asked.push(*group),
+        }
+    }
+    let mut found = offsets::of(cluster, &asked).await;
+    let is_unreported = found.values().any(|it| matches!(it, Answer::Known(it) if it.has_hidden_topics.is_none()));
+    let may_hide_topics = topic.is_none() && is_unreported && !offsets::may_describe_any_topic(cluster).await?;
+
+    let is_wanted = |name: &TopicName| topic.is_none_or(|topic| **name == *topic);
+    let mut known = Vec::new();
+    for group in asked {
+        let mut offsets = match take(&mut found, &group.name) {
+            Answer::Known(offsets) => offsets,
+            unknown => {
+                answers.insert(group.name.clone(), unknown.map(|_| Progress::default()));
+                continue;
+            }
         };
-        for member in &membership.members {
-            for partition in member.assigned.iter().filter(|partition| is_wanted(partition)) {
-                let row = row_of(rows, partition);
-                if !group.is_share() {
-                    row.member = Some(member.id.clone());
-                }
-            }
+        offsets.partitions.retain(|partition, _| is_wanted(&partition.topic));
+        let mut progress = Progress::default();
+        progress.add_offsets(cluster, &offsets);
+        progress.add_members(group, descriptions.get(&group.name));
+        progress.rows.retain(|partition, _| is_wanted(&partition.topic));
+        progress.subscribed.retain(is_wanted);
+        match offsets.has_hidden_topics {
+            // Once the group is known to read the one topic, its other topics do not matter.
+            _ if topic.is_some() && !progress.rows.is_empty() => progress.gap = None,
+            Some(true) if topic.is_none() => progress.gap = Some(HIDDEN.to_owned()),
+            None if may_hide_topics => progress.gap = Some(MAY_BE_HIDDEN.to_owned()),
+            _ => {}
         }
+        known.push((group, progress));
     }
+    measure(cluster, &mut known).await?;
 
-    let partitions = all.values().flatten().flat_map(BTreeMap::keys);
-    let ends = leaders::list_offsets(cluster, &leaders::at(partitions, LATEST), false).await?;
-    cluster.missing().add_partitions("the lag and end offsets", true, leaders::failures(&ends));
-    let empty = empty_without_offset(cluster, &all, &ends).await?;
-    for group in groups {
-        let Some(Ok(rows)) = all.get_mut(&group.name) else { continue };
-        for (partition, row) in rows {
-            let Some(end) = ends.get(partition) else { continue };
-            row.end_offset = end.as_ref().ok().copied();
-            // The coordinator of a share group has computed the lag itself.
-            if !group.is_share() {
-                row.lag = row.end_offset.zip(row.committed_offset).map(|(end, committed)| end - committed);
-            }
-            row.unread = row.lag.map(|lag| lag.max(0));
-            let is_deleted = end.as_ref().is_err_and(|error| error.is(ErrorCode::UnknownTopicOrPartition));
-            if is_deleted || (row.committed_offset.is_none() && empty.contains(partition)) {
-                row.unread = Some(0);
-            }
+    let mut gaps = BTreeMap::<String, Vec<&str>>::new();
+    for (group, progress) in known {
+        if let Some(gap) = &progress.gap {
+            gaps.entry(gap.clone()).or_default().push(&group.name);
         }
+        answers.insert(group.name.clone(), Answer::Known(progress));
     }
-    time_lag::add(cluster, groups, &mut all).await;
-    Ok(all.into_iter().map(|(name, rows)| (name, rows.map(|rows| rows.into_values().collect()))).collect_map())
+    for (reason, names) in gaps {
+        cluster.missing().add_detail(format!("a part of the lag of these groups: {}", first_few(names)), &reason);
+    }
+    Ok(answers)
 }
 
-/// Returns a row for each committed offset, and for each start offset of a share group.
-async fn positions(
-    cluster: &mut Cluster,
-    groups: &[&ListedGroup],
-    is_wanted: &(dyn Fn(&TopicPartition) -> bool + Sync),
-) -> ByGroup<Rows> {
-    let (shares, others): (Vec<&ListedGroup>, Vec<&ListedGroup>) = groups.iter().partition(|group| group.is_share());
-    let mut all = ByGroup::new();
-    for (name, found) in committed(cluster, &others).await {
-        let rows = found.map(|offsets| {
-            let mut rows = Rows::new();
-            for (partition, offset) in offsets.iter().filter(|(partition, _)| is_wanted(partition)) {
-                row_of(&mut rows, partition).committed_offset = Some(*offset);
-            }
-            rows
-        });
-        all.insert(name, rows);
+/// Adds the subscribed partitions that have no row yet, and then the ends and the lags of all partitions.
+async fn measure(cluster: &mut Cluster, all: &mut [(&ListedGroup, Progress)]) -> Result<(), ToolError> {
+    // Look up all topics at once, so that the leaders of all rows are cached.
+    let mut topics = BTreeSet::new();
+    for (_, progress) in all.iter() {
+        topics.extend(progress.subscribed.iter().cloned());
+        topics.extend(leaders::by_topic(progress.rows.keys()).into_keys());
     }
-    for (name, found) in share::progress(cluster, &shares).await {
-        let rows = found.map(|mut progress| {
-            progress.retain(|partition, _| is_wanted(partition));
-            cluster.missing().add_partitions("the lag and start offsets", true, leaders::failures(&progress));
-            let mut rows = Rows::new();
-            for (partition, progress) in progress {
-                let row = row_of(&mut rows, &partition);
-                if let Ok(progress) = progress {
-                    row.committed_offset = Some(progress.start_offset);
-                    row.lag = progress.lag;
-                }
-            }
-            rows
-        });
-        all.insert(name, rows);
-    }
-    all
-}
-
-fn row_of<'a>(rows: &'a mut Rows, partition: &TopicPartition) -> &'a mut PartitionOffset {
-    rows.entry(partition.clone()).or_insert_with(|| PartitionOffset {
-        topic: partition.topic.to_string(),
-        partition: partition.partition.0,
-        ..PartitionOffset::default()
-    })
-}
-
-/// Returns the partitions that have no records, among those in which some group has no offset.
-async fn empty_without_offset(
-    cluster: &mut Cluster,
-    all: &ByGroup<Rows>,
-    ends: &Results<i64>,
-) -> Result<BTreeSet<TopicPartition>, ToolError> {
+    let counts = leaders::partition_counts(cluster, &topics).await?;
     let mut wanted = BTreeMap::new();
-    for (partition, row) in all.values().flatten().flatten() {
-        if row.committed_offset.is_none() && matches!(ends.get(partition), Some(Ok(_))) {
-            wanted.insert(partition.clone(), EARLIEST);
+    for (_, progress) in all.iter_mut() {
+        progress.add_subscribed_partitions(&counts);
+        wanted.extend(leaders::at(progress.rows.keys(), LATEST));
+    }
+    let ends = leaders::list_offsets(cluster, &wanted, false).await?;
+    cluster.missing().add_partitions("the lag and end offsets", true, leaders::failures(&ends));
+
+    let mut uncommitted = BTreeMap::new();
+    for (_, progress) in all.iter() {
+        for (partition, row) in &progress.rows {
+            if row.committed_offset.is_none() && matches!(ends.get(partition), Some(Ok(_))) {
+                uncommitted.insert(partition.clone(), EARLIEST);
+            }
         }
     }
-    let mut empty = BTreeSet::new();
-    for (partition, start) in leaders::list_offsets(cluster, &wanted, false).await? {
-        if let (Ok(start), Some(Ok(end))) = (start, ends.get(&partition))
-            && start >= *end
-        {
-            empty.insert(partition);
-        }
+    let starts = leaders::list_offsets(cluster, &uncommitted, false).await?;
+    for (group, progress) in all.iter_mut() {
+        progress.add_lags(group, &starts, &ends);
     }
-    Ok(empty)
+    time_lag::add(cluster, all).await;
+    Ok(())
 }

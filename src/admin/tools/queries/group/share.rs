@@ -1,4 +1,4 @@
-//! The start offsets of share groups (`ShareGroupCommand`).
+//! Changes the start offsets of share groups (`ShareGroupCommand`).
 
 use std::collections::BTreeMap;
 
@@ -13,66 +13,8 @@ use wire::messages::alter_share_group_offsets::{
 use wire::messages::delete_share_group_offsets::{
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequestTopic, DeleteShareGroupOffsetsResponse,
 };
-use wire::messages::describe_share_group_offsets::{
-    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsResponse,
-};
 
-use super::coordinators::{ByGroup, Coordinators, take};
-use super::list::ListedGroup;
 use crate::frame::error::{self, ToolError};
-
-/// How far a share group has come in a partition.
-#[derive(Clone, Copy, Debug)]
-pub struct Progress {
-    /// The first offset that the group has not finished.
-    pub start_offset: i64,
-    /// The number of unfinished offsets; `None` if the broker does not know it, as before Kafka 4.2.
-    pub lag: Option<i64>,
-}
-
-/// Returns the progress of each group in each partition in which it has started, or why that is unknown.
-pub async fn progress(cluster: &mut Cluster, groups: &[&ListedGroup]) -> ByGroup<Results<Progress>> {
-    let group = |name: &String| DescribeShareGroupOffsetsRequestGroup {
-        group_id: name.clone(),
-        topics: None,
-        ..Default::default()
-    };
-    let request = |names: &[String]| DescribeShareGroupOffsetsRequest {
-        groups: names.iter().map(group).collect(),
-        ..Default::default()
-    };
-    Coordinators::of(groups.iter().copied()).call(cluster, request, progress_in).await
-}
-
-fn progress_in(response: DescribeShareGroupOffsetsResponse) -> ByGroup<Results<Progress>> {
-    let mut all = ByGroup::new();
-    for group in response.groups {
-        let mut results = BTreeMap::new();
-        for topic in &group.topics {
-            for found in topic.partitions.iter().filter(|it| it.error_code != 0 || it.start_offset.0 >= 0) {
-                let progress =
-                    Progress { start_offset: found.start_offset.0, lag: (found.lag >= 0).then_some(found.lag) };
-                let result = client::error::check(found.error_code, found.error_message.as_deref()).map(|()| progress);
-                results.insert(TopicPartition::new(topic.topic_name.clone(), found.partition_index), result);
-            }
-        }
-        let result = client::error::check(group.error_code, group.error_message.as_deref());
-        all.insert(group.group_id, result.map(|()| results));
-    }
-    all
-}
-
-/// Returns the start offsets, and fails if one is unknown.
-pub async fn start_offsets(
-    cluster: &mut Cluster,
-    group: &ListedGroup,
-) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
-    let mut offsets = BTreeMap::new();
-    for (partition, progress) in take(&mut progress(cluster, &[group]).await, &group.name)? {
-        offsets.insert(partition, progress?.start_offset);
-    }
-    Ok(offsets)
-}
 
 /// Sets the start offsets of a group without members, which also forgets its acknowledgements and delivery counts.
 pub async fn seek(

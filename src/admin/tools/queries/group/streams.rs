@@ -1,21 +1,9 @@
-//! The members, tasks and topology of streams groups (`StreamsGroupCommand`).
+//! The tasks and topology of streams groups (`StreamsGroupCommand`).
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use client::cluster::Cluster;
-use client::leaders;
-use client::protocol::topic_name;
-use kafka_protocol::messages::MetadataRequest;
-use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use model::{TopicName, TopicPartition};
+use model::TopicName;
 use serde::Serialize;
 use sorting::Collect as _;
-use wire::messages::streams_group_describe::{self as described, StreamsGroupDescribeResponse, TaskIds, TopicInfo};
-use wire::own_fields;
-
-use super::coordinators::ByGroup;
-use super::members::{Member, Membership};
-use crate::frame::error::ToolError;
+use wire::messages::streams_group_describe::{self as described, Assignment, TaskIds, TopicInfo};
 
 /// The tasks of a member of a streams group, each as `SUBTOPOLOGY_PARTITION`.
 #[derive(Debug, Default, Serialize)]
@@ -58,60 +46,15 @@ impl From<&described::Subtopology> for Subtopology {
     }
 }
 
-/// Returns the members of each group with the partitions of their active tasks, and its topology.
-pub fn memberships(response: StreamsGroupDescribeResponse) -> ByGroup<Membership> {
-    let mut all = ByGroup::new();
-    for group in response.groups {
-        let subtopologies = group.topology.and_then(|topology| topology.subtopologies).unwrap_or_default();
-        let topology = Vec::from_iter(subtopologies.iter().map(Subtopology::from));
-        let sources: BTreeMap<&str, &[String]> =
-            topology.iter().map(|it| (it.id.as_str(), it.source_topics.as_slice())).collect_map();
-        let mut members = Vec::new();
-        for found in group.members {
-            let mut assigned = BTreeSet::new();
-            for tasks in &found.assignment.active_tasks {
-                for topic in sources.get(tasks.subtopology_id.as_str()).copied().unwrap_or_default() {
-                    assigned.extend(tasks.partitions.iter().map(|index| TopicPartition::new(topic.as_str(), *index)));
-                }
-            }
-            let tasks = Tasks {
-                process_id: found.process_id,
-                active: task_names(&found.assignment.active_tasks),
-                standby: task_names(&found.assignment.standby_tasks),
-                warmup: task_names(&found.assignment.warmup_tasks),
-            };
-            members.push(Member {
-                id: found.member_id,
-                instance_id: found.instance_id,
-                client_id: found.client_id,
-                host: found.client_host,
-                tasks: Some(tasks),
-                assigned,
-                ..Member::default()
-            });
+impl Tasks {
+    pub(super) fn new(process_id: String, assignment: &Assignment) -> Self {
+        Self {
+            process_id,
+            active: task_names(&assignment.active_tasks),
+            standby: task_names(&assignment.standby_tasks),
+            warmup: task_names(&assignment.warmup_tasks),
         }
-        let history = own_fields::get_tag(&group.unknown_tags);
-        let membership = Membership { assignor: group.assignor_name.unwrap_or_default(), members, topology, history };
-        let result = client::error::check(group.error_code, group.error_message.as_deref());
-        all.insert(group.group_id, result.map(|()| membership));
     }
-    all
-}
-
-/// Removes the partitions that do not exist from the members' assignments. A subtopology has as many tasks as its
-/// largest source topic has partitions. So a task may have no partition in a smaller source topic.
-pub async fn drop_absent_partitions(cluster: &mut Cluster, groups: &mut ByGroup<Membership>) -> Result<(), ToolError> {
-    let names = groups.values().flatten().flat_map(Membership::assigned).map(|it| &it.topic).collect_set();
-    if names.is_empty() {
-        return Ok(());
-    }
-    let topics = names.into_iter().map(|name| MetadataRequestTopic::default().with_name(Some(topic_name(name))));
-    let request = MetadataRequest::default().with_topics(Some(topics.collect())).with_allow_auto_topic_creation(false);
-    let existing = cluster.metadata(&request).await?.topics.iter().flat_map(leaders::partitions_of).collect_set();
-    for member in groups.values_mut().flatten().flat_map(|group| &mut group.members) {
-        member.assigned.retain(|partition| existing.contains(partition));
-    }
-    Ok(())
 }
 
 fn task_names(tasks: &[TaskIds]) -> Vec<String> {

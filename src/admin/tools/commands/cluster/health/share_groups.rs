@@ -5,18 +5,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use client::admin::{Answer, Gap, groups, offsets};
 use client::cluster::Cluster;
 use client::leaders::{self, LATEST};
-use client::protocol::string;
-use kafka_protocol::messages::ListGroupsRequest;
-use model::{ErrorCode, InternalTopic, TopicPartition};
+use model::{InternalTopic, TopicPartition};
 use sorting::Collect as _;
 
 use crate::frame::connect::command_line;
 use crate::frame::error::ToolError;
 use crate::frame::escapes::shell_word;
-use crate::queries::group::list::{ListedGroup, listed};
-use crate::queries::group::share;
 use crate::queries::partition::state::PartitionState;
 use crate::queries::problem::{Problem, Severity, problem};
 
@@ -42,18 +39,24 @@ pub async fn beyond_the_end(
         return Ok(Vec::new());
     }
     let served: BTreeSet<&TopicPartition> = served.iter().collect_set();
-    let groups = share_groups(cluster, brokers).await;
+    let (groups, gaps) = groups::of_brokers(cluster, brokers.to_vec(), &["share"]).await.partial();
+    for gap in gaps {
+        if let Gap::Unreachable { broker, error } = gap {
+            cluster.missing().add_detail(format!("the share groups of broker {broker}"), &error);
+        }
+    }
     let mut starts = BTreeMap::new();
     let mut denied = Vec::new();
-    for (group, progress) in share::progress(cluster, &Vec::from_iter(&groups)).await {
-        match progress {
-            Ok(mut progress) => {
-                progress.retain(|partition, _| served.contains(partition));
-                cluster.missing().add_partitions(WHAT, true, leaders::failures(&progress));
-                starts.insert(group, progress);
+    for (group, answer) in offsets::of(cluster, &Vec::from_iter(&groups)).await {
+        match answer {
+            Answer::Known(mut offsets) => {
+                offsets.partitions.retain(|partition, _| served.contains(partition));
+                cluster.missing().add_partitions(WHAT, true, leaders::failures(&offsets.partitions));
+                starts.insert(group, offsets.partitions);
             }
-            Err(error) if error.is(ErrorCode::GroupAuthorizationFailed) => denied.push(error),
-            Err(error) => cluster.missing().add_detail(format!("{WHAT} of group {group}"), &error),
+            Answer::Absent => {}
+            Answer::Hidden(error) => denied.push(error),
+            Answer::Unreachable(error) => cluster.missing().add_detail(format!("{WHAT} of group {group}"), &error),
         }
     }
     if let Some(error) = denied.first() {
@@ -69,9 +72,9 @@ pub async fn beyond_the_end(
         let mut ahead = Vec::new();
         for (partition, progress) in progress {
             if let (Ok(progress), Some(Ok(end))) = (progress, ends.get(&partition))
-                && progress.start_offset > *end
+                && progress.offset > *end
             {
-                ahead.push(Ahead { partition, start: progress.start_offset, end: *end });
+                ahead.push(Ahead { partition, start: progress.offset, end: *end });
             }
         }
         problems.extend(describe(cluster, &group, &ahead));
@@ -84,18 +87,6 @@ struct Ahead {
     partition: TopicPartition,
     start: i64,
     end: i64,
-}
-
-async fn share_groups(cluster: &mut Cluster, brokers: &[i32]) -> Vec<ListedGroup> {
-    let request = ListGroupsRequest::default().with_types_filter(vec![string("share")]);
-    let mut groups = Vec::new();
-    for (broker, response) in cluster.call_each(brokers.to_vec(), &request, |response| response.error_code).await {
-        match response {
-            Ok(response) => groups.extend(listed(broker, response)),
-            Err(error) => cluster.missing().add_detail(format!("the share groups of broker {broker}"), &error),
-        }
-    }
-    groups
 }
 
 /// Returns the problem of a group, or `None` if `ahead` is empty.

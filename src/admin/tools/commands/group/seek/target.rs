@@ -12,7 +12,7 @@ use sorting::Collect as _;
 use super::{current_offsets, parse_list, read_file};
 use crate::frame::error::ToolError;
 use crate::frame::time::{parse_datetime, parse_duration};
-use crate::queries::group::list;
+use crate::queries::group;
 
 /// The options that choose the new offsets, modelled on `kafka-consumer-groups --reset-offsets`.
 #[derive(Debug, clap::Args)]
@@ -51,6 +51,11 @@ pub struct Target {
 }
 
 impl Target {
+    /// Returns true if the option says which partitions to reset, so that the group's own offsets do not decide that.
+    pub fn has_own_partitions(&self) -> bool {
+        self.from_file.is_some() || self.to_offsets.is_some() || self.from_group.is_some()
+    }
+
     /// Returns the offsets that `--from-file` or `--to-offsets` lists for a group.
     ///
     /// # Errors
@@ -80,8 +85,8 @@ impl Target {
     ) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
         let mut of_other_group = None;
         if let Some(other) = &self.from_group {
-            let found = list::find(cluster, other).await?;
-            of_other_group = Some(current_offsets(cluster, other, found.as_ref()).await?);
+            let found = group::find(cluster, other).await?;
+            of_other_group = Some(current_offsets(cluster, found.as_ref(), selected.is_none()).await?);
         }
         let source = listed.or(of_other_group.as_ref()).unwrap_or(committed);
         let selected = selected.unwrap_or_else(|| source.keys().cloned().collect_set());

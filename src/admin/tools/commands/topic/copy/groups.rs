@@ -2,6 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use client::admin::coordinators::take;
+use client::admin::groups::{self, ListedGroup, Scope};
+use client::admin::{self, Answer, Gap};
 use client::cluster::Cluster;
 use client::consumer::offsets;
 use model::acl::AclOperation;
@@ -15,7 +18,6 @@ use super::target::Target;
 use crate::commands::completion;
 use crate::frame::error::ToolError;
 use crate::frame::report::first_few;
-use crate::queries::group::list::{self, ListedGroup};
 use crate::queries::group::share;
 use crate::queries::rights;
 
@@ -60,54 +62,42 @@ pub async fn read(
     args: &GroupArgs,
     warnings: &mut Vec<String>,
 ) -> Result<Vec<Committed>, ToolError> {
-    let mut groups = if args.all_groups { list::groups(cluster).await? } else { Vec::new() };
-    // While a group moves to another coordinator, both brokers may list it.
-    groups.dedup_by(|a, b| a.name == b.name);
-    // Without this right, a broker silently lists only some groups.
-    if args.all_groups
-        && let Err(error) = rights::on_cluster(cluster, AclOperation::Describe).await
-        && error.is(ErrorCode::ClusterAuthorizationFailed)
-    {
-        warnings.push("groups may be missing: without Describe on the cluster, a login sees only some".to_owned());
+    let mut groups = Vec::new();
+    if args.all_groups {
+        let (listed, gaps) = groups::list(cluster, Scope::All).await?.partial();
+        groups = listed;
+        for gap in gaps {
+            let Gap::Hidden(_) = gap else { return Err(gap.error().clone().into()) };
+            warnings.push("groups may be missing: without Describe on the cluster, a login sees only some".to_owned());
+        }
     }
     if !args.group.is_empty() {
-        for found in list::find_all(cluster, &args.group).await?.into_values() {
-            groups.extend(found?);
+        for found in groups::find(cluster, &args.group).await?.into_values() {
+            groups.extend(found.proven()?);
         }
     }
+    // The login may describe the topics that it copies, so the coordinators leave out no offset that matters here.
+    let mut found = admin::offsets::of(cluster, &Vec::from_iter(&groups)).await;
     let mut all = Vec::new();
     let mut denied = Vec::new();
-    for (group, offsets) in with_offsets(cluster, groups).await {
-        match offsets {
-            Ok(offsets) => all.push((group, offsets)),
-            Err(error) if args.all_groups && error.is(ErrorCode::GroupAuthorizationFailed) => denied.push(group.name),
+    for group in groups {
+        let offsets = match take(&mut found, &group.name) {
+            Answer::Known(offsets) => offsets.select(|_| true),
             // The group was deleted after it was listed.
-            Err(error) if error.is(ErrorCode::GroupIdNotFound) => {}
-            Err(error) => return Err(error.context(format!("group {}", group.name))),
-        }
+            Answer::Absent => continue,
+            Answer::Hidden(_) if args.all_groups => {
+                denied.push(group.name);
+                continue;
+            }
+            Answer::Hidden(error) | Answer::Unreachable(error) => Err(error),
+        };
+        let offsets = offsets.map_err(|error| ToolError::from(error).context(format!("group {}", group.name)))?;
+        all.push((group, offsets));
     }
     if !denied.is_empty() {
         warnings.push(format!("these groups are left out, because no ACL allows Describe: {}", first_few(denied)));
     }
     Ok(all)
-}
-
-/// Reads the offsets of groups. Asks each coordinator once for all its groups, because a cluster may have thousands.
-async fn with_offsets(
-    cluster: &mut Cluster,
-    groups: Vec<ListedGroup>,
-) -> Vec<(ListedGroup, Result<BTreeMap<TopicPartition, i64>, ToolError>)> {
-    let committing = Vec::from_iter(groups.iter().filter(|group| !group.is_share()));
-    let mut committed = crate::queries::group::offsets::committed(cluster, &committing).await;
-    let mut all = Vec::new();
-    for group in groups {
-        let offsets = match committed.remove(&group.name) {
-            Some(offsets) => offsets.map_err(ToolError::from),
-            None => share::start_offsets(cluster, &group).await,
-        };
-        all.push((group, offsets));
-    }
-    all
 }
 
 /// Returns the groups that have offsets in `partitions`, which all belong to one topic.
@@ -132,15 +122,17 @@ pub async fn check(cluster: &mut Cluster, jobs: &[Job]) -> Result<(), ToolError>
         return Ok(());
     }
     let mut existing = Vec::new();
-    for found in list::find_all(cluster, &Vec::from_iter(names)).await?.into_values() {
-        let Some(found) = found? else { continue };
+    for found in groups::find(cluster, &Vec::from_iter(names)).await?.into_values() {
+        let Some(found) = found.proven()? else { continue };
         found.require_empty()?;
         rights::on_group(&found, AclOperation::Read)?;
         existing.push(found);
     }
     let mut by_name = BTreeMap::new();
-    for (found, offsets) in with_offsets(cluster, existing).await {
-        by_name.insert(found.name.clone(), (found, offsets?));
+    let mut all = admin::offsets::of(cluster, &Vec::from_iter(&existing)).await;
+    for found in existing {
+        let Some(offsets) = take(&mut all, &found.name).proven()? else { continue };
+        by_name.insert(found.name.clone(), (found, offsets.select(|_| true)?));
     }
     for Job { outline, target, .. } in jobs {
         for group in &outline.groups {
