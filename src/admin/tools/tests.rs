@@ -1,6 +1,8 @@
 //! Failures that are hard to bring about in a real cluster.
 
 mod older_brokers;
+mod stalled_reads;
+mod unknown_items;
 
 use std::time::Duration;
 
@@ -124,7 +126,7 @@ async fn the_health_check_tolerates_unreadable_topic_configs() {
 async fn a_deleted_topic_has_no_hanging_transactions() {
     let mut cluster = mock(&[], with_dead_broker).await;
     let partitions = vec![model::TopicPartition::new("deleted", 0_i32)];
-    assert!(crate::queries::txn::hanging::find(&mut cluster, partitions, 0).await.unwrap().hanging.is_empty());
+    assert!(crate::queries::txn::producers::producers(&mut cluster, partitions).await.unwrap().is_empty());
 }
 
 #[tokio::test]

@@ -8,88 +8,61 @@
 
 use std::collections::BTreeSet;
 
+use client::ClientError;
+use client::admin::acls;
 use client::cluster::Cluster;
-use client::error;
-use kafka_protocol::messages::create_acls_request::AclCreation;
-use kafka_protocol::messages::{CreateAclsRequest, DescribeAclsRequest};
 use metadata::Image;
 use mirroring::{AclChoice, AclScope, AclTopics, Filter, Notice, State, Subject, Tag};
 use model::InternalTopic;
-use model::acl::{AclOperation, AclPermissionType, PatternType, ResourceType};
+use model::acl::{Acl, AclOperation, AclPermissionType, PatternType, ResourceType};
 use sorting::{Collect as _, Order as _};
 
 use crate::source::Listing;
 use crate::{Mirror, Result, TIMEOUT, refused};
 
-/// The code that matches anything in an ACL filter.
-const ANY: i8 = 1;
 const CHUNK: usize = 1_000;
 /// The maximum number of ACLs that a description of the mirror names.
 const MAX_DESCRIBED: usize = 50;
 
-pub async fn all_of(cluster: &mut Cluster) -> Result<Vec<AclCreation>> {
-    let request = DescribeAclsRequest::default()
-        .with_resource_type_filter(ANY)
-        .with_resource_name_filter(None)
-        .with_pattern_type_filter(ANY)
-        .with_principal_filter(None)
-        .with_host_filter(None)
-        .with_operation(ANY)
-        .with_permission_type(ANY);
-    let (response, mut acls) = (cluster.call(&request).await?, Vec::new());
-    error::check(response.error_code, Some("listing ACLs needs an authorizer, and the right Describe on the cluster"))?;
-    for resource in response.resources {
-        let on = AclCreation::default()
-            .with_resource_type(resource.resource_type)
-            .with_resource_name(resource.resource_name)
-            .with_resource_pattern_type(resource.pattern_type);
-        acls.extend(resource.acls.into_iter().map(|acl| {
-            on.clone()
-                .with_principal(acl.principal)
-                .with_host(acl.host)
-                .with_operation(acl.operation)
-                .with_permission_type(acl.permission_type)
-        }));
+pub async fn all_of(cluster: &mut Cluster) -> Result<Vec<Acl>> {
+    match acls::describe(cluster, &[acls::ANY]).await.and_then(client::admin::Listing::complete) {
+        Err(ClientError::Kafka { code, .. }) => {
+            let message = "listing ACLs needs an authorizer, and the right Describe on the cluster";
+            Err(ClientError::Kafka { code, message: Some(message.to_owned()) })
+        }
+        result => result,
     }
-    Ok(acls)
 }
 
-fn identity(acl: &AclCreation) -> ([i8; 4], [&str; 3]) {
-    (
-        [acl.resource_type, acl.resource_pattern_type, acl.operation, acl.permission_type],
-        [&acl.resource_name, &acl.principal, &acl.host],
-    )
+fn is_on(acl: &Acl, kind: ResourceType) -> bool {
+    acl.resource_type == kind
 }
 
-fn is_on(acl: &AclCreation, kind: ResourceType) -> bool {
-    acl.resource_type == kind as i8
-}
-
-fn covers(acl: &AclCreation, name: &str) -> bool {
+fn covers(acl: &Acl, name: &str) -> bool {
     let pattern = acl.resource_name.as_str();
-    if acl.resource_pattern_type == PatternType::Prefixed as i8 {
+    if acl.pattern_type == PatternType::Prefixed {
         return name.starts_with(pattern);
     }
     pattern == "*" || pattern == name
 }
 
-fn is_about_writing(acl: &AclCreation, permission: AclPermissionType) -> bool {
-    let writes = acl.operation == AclOperation::Write as i8 || acl.operation == AclOperation::All as i8;
-    writes && acl.permission_type == permission as i8 && !is_on(acl, ResourceType::Group)
+fn is_about_writing(acl: &Acl, permission: AclPermissionType) -> bool {
+    let writes = acl.operation == AclOperation::Write || acl.operation == AclOperation::All;
+    writes && acl.permission_type == permission && !is_on(acl, ResourceType::Group)
 }
 
 /// Returns true if `denial` would stop a producer that one of the `present` ACLs allows to write.
-fn may_be_fence(denial: &AclCreation, present: &[AclCreation]) -> bool {
+fn may_be_fence(denial: &Acl, present: &[Acl]) -> bool {
     // A denial of all operations is always copied at once, because it also keeps records from being read here.
-    if denial.operation != AclOperation::Write as i8 || !is_about_writing(denial, AclPermissionType::Deny) {
+    if denial.operation != AclOperation::Write || !is_about_writing(denial, AclPermissionType::Deny) {
         return false;
     }
     present.iter().any(|acl| is_about_writing(acl, AclPermissionType::Allow) && overlaps(acl, denial))
 }
 
 /// Returns true if both ACLs apply to some principal on some resource. Their operations and hosts are not compared.
-fn overlaps(one: &AclCreation, other: &AclCreation) -> bool {
-    let is_everyone = |acl: &AclCreation| acl.principal.as_str() == "User:*";
+fn overlaps(one: &Acl, other: &Acl) -> bool {
+    let is_everyone = |acl: &Acl| acl.principal.as_str() == "User:*";
     let shares_principal = one.principal == other.principal || is_everyone(one) || is_everyone(other);
     let shares_name = covers(one, &other.resource_name) || covers(other, &one.resource_name);
     one.resource_type == other.resource_type && shares_principal && shares_name
@@ -100,15 +73,15 @@ fn overlaps(one: &AclCreation, other: &AclCreation) -> bool {
 /// only the allowance would let that user in.
 ///
 /// An allowance on a topic that is being copied is never held back, because the topic's applications need it.
-fn lacks_its_denial(acl: &AclCreation, topics: &AclTopics<'_>, uncopied_denials: &[&AclCreation]) -> bool {
+fn lacks_its_denial(acl: &Acl, topics: &AclTopics<'_>, uncopied_denials: &[&Acl]) -> bool {
     if is_denial(acl) || !is_on(acl, ResourceType::Topic) || topics.covers_running_copy(scope(acl)) {
         return false;
     }
     uncopied_denials.iter().any(|denial| overlaps(acl, denial))
 }
 
-fn notice(acl: &AclCreation, text: String) -> Notice {
-    let name = acl.resource_name.to_string();
+fn notice(acl: &Acl, text: String) -> Notice {
+    let name = acl.resource_name.clone();
     let subject = if is_on(acl, ResourceType::Topic) {
         Subject::Topic(name)
     } else if is_on(acl, ResourceType::Group) {
@@ -119,22 +92,22 @@ fn notice(acl: &AclCreation, text: String) -> Notice {
     Notice { subject, text }
 }
 
-fn is_denial(acl: &AclCreation) -> bool {
-    acl.permission_type == AclPermissionType::Deny as i8
+fn is_denial(acl: &Acl) -> bool {
+    acl.permission_type == AclPermissionType::Deny
 }
 
-fn scope(acl: &AclCreation) -> AclScope<'_> {
-    if acl.resource_pattern_type == PatternType::Prefixed as i8 {
+fn scope(acl: &Acl) -> AclScope<'_> {
+    if acl.pattern_type == PatternType::Prefixed {
         return AclScope::Prefixed(&acl.resource_name);
     }
     AclScope::Literal(&acl.resource_name)
 }
 
 /// Describes an ACL on topics that is not copied.
-fn uncopied(acl: &AclCreation, reason: &str) -> Notice {
+fn uncopied(acl: &Acl, reason: &str) -> Notice {
     let verb = if is_denial(acl) { "denies" } else { "allows" };
     let host = if acl.host.as_str() == "*" { String::new() } else { format!(" at {}", acl.host) };
-    let operation = AclOperation::from_code(acl.operation);
+    let operation = acl.operation;
     let names = match scope(acl) {
         AclScope::Literal(name) => name.to_owned(),
         AclScope::Prefixed(prefix) => format!("the prefix {prefix}"),
@@ -157,7 +130,7 @@ pub struct Differences {
 }
 
 impl Differences {
-    fn add_uncopied(&mut self, acl: &AclCreation, warning: Notice) {
+    fn add_uncopied(&mut self, acl: &Acl, warning: Notice) {
         let warnings = if is_denial(acl) { &mut self.uncopied_denials } else { &mut self.uncopied_allowances };
         warnings.insert(warning);
     }
@@ -207,12 +180,12 @@ impl Mirror {
         for subject in &subjects {
             topics.add_subject(subject);
         }
-        let choose = |acl: &AclCreation| {
+        let choose = |acl: &Acl| {
             if is_on(acl, ResourceType::Topic) {
                 return topics.choose(scope(acl), is_denial(acl));
             }
             let is_selected = if is_on(acl, ResourceType::Group) {
-                group_filter.takes(&acl.resource_name) || groups.iter().any(|(_, group)| covers(acl, &group.group_id))
+                group_filter.takes(&acl.resource_name) || groups.iter().any(|group| covers(acl, &group.name))
             } else {
                 is_on(acl, ResourceType::TransactionalId)
             };
@@ -220,25 +193,25 @@ impl Mirror {
         };
         let mut running = Tag::all_of(&published.image, &self.name);
         running.retain(|(_, tag)| tag.state == State::Mirroring);
-        let is_for_new_topics = |acl: &AclCreation| {
+        let is_for_new_topics = |acl: &Acl| {
             let covered = Vec::from_iter(running.iter().filter(|(topic, _)| covers(acl, &topic.name)));
             let are_all_new = covered.iter().all(|(topic, _)| new_topics.contains(topic.name.as_str()));
             is_on(acl, ResourceType::Topic) && !covered.is_empty() && are_all_new
         };
 
-        let at_source = there.iter().map(identity).collect_set();
-        for acl in present.iter().filter(|acl| !at_source.contains(&identity(acl)) && choose(acl) == AclChoice::Copy) {
+        let at_source = there.iter().collect_set();
+        for acl in present.iter().filter(|acl| !at_source.contains(acl) && choose(acl) == AclChoice::Copy) {
             let text = format!("{} has an ACL on {} that the source does not have", acl.principal, acl.resource_name);
             differences.others.insert(notice(acl, text));
         }
-        let copied = present.iter().map(identity).collect_set();
-        let is_fence = |acl: &AclCreation| may_be_fence(acl, &present) && !is_for_new_topics(acl);
+        let copied = present.iter().collect_set();
+        let is_fence = |acl: &Acl| may_be_fence(acl, &present) && !is_for_new_topics(acl);
         let mut uncopied_denials = Vec::from_iter(there.iter().filter(|acl| is_denial(acl)));
-        uncopied_denials.retain(|acl| !copied.contains(&identity(acl)));
+        uncopied_denials.retain(|acl| !copied.contains(acl));
         uncopied_denials.retain(|acl| choose(acl) != AclChoice::Copy || is_fence(acl));
         let mut missing = Vec::new();
         for acl in &there {
-            let is_missing = !copied.contains(&identity(acl));
+            let is_missing = !copied.contains(acl);
             match choose(acl) {
                 AclChoice::Copy => {}
                 AclChoice::Report(reason) if is_missing => {
@@ -300,33 +273,33 @@ impl Mirror {
     }
 }
 
-async fn create(here: &mut Cluster, mut acls: Vec<AclCreation>) -> Result<()> {
+async fn create(here: &mut Cluster, mut missing: Vec<Acl>) -> Result<()> {
     // Create the denials first, so that the new allowances are not in force before them. Deny has the lower code.
-    acls.order_by_key(|acl| acl.permission_type);
-    for chunk in acls.chunks(CHUNK) {
-        let response = here.call(&CreateAclsRequest::default().with_creations(chunk.to_vec())).await?;
-        response.results.iter().try_for_each(|it| error::check(it.error_code, it.error_message.as_deref()))?;
+    missing.order_by_key(|acl| acl.permission_type.code());
+    for chunk in missing.chunks(CHUNK) {
+        acls::create(here, chunk).await?.into_iter().collect::<Result<()>>()?;
     }
     Ok(())
 }
 
 #[cfg(test)]
 mod tests {
-    use kafka_protocol::protocol::StrBytes;
     use mirroring::Selection;
 
     use super::*;
 
     /// Returns an ACL for all operations. A name that ends with a dot is a prefix.
-    fn acl(permission: AclPermissionType, principal: &'static str, name: &'static str) -> AclCreation {
+    fn acl(permission: AclPermissionType, principal: &'static str, name: &'static str) -> Acl {
         let pattern = if name.ends_with('.') { PatternType::Prefixed } else { PatternType::Literal };
-        AclCreation::default()
-            .with_resource_type(ResourceType::Topic as i8)
-            .with_resource_name(StrBytes::from_static_str(name))
-            .with_resource_pattern_type(pattern as i8)
-            .with_principal(StrBytes::from_static_str(principal))
-            .with_operation(AclOperation::All as i8)
-            .with_permission_type(permission as i8)
+        Acl {
+            resource_type: ResourceType::Topic,
+            resource_name: name.to_owned(),
+            pattern_type: pattern,
+            principal: principal.to_owned(),
+            host: "*".to_owned(),
+            operation: AclOperation::All,
+            permission_type: permission,
+        }
     }
 
     #[test]

@@ -5,15 +5,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use client::admin::Answer;
+use client::admin::configs::{self, Entry, Query, Resource};
 use client::cluster::Cluster;
-use client::protocol::string;
 use client::{ClientError, Connection};
 use config::{ConfigSource, Settings};
-use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
-use metadata::ResourceType;
+use kafka_protocol::messages::DescribeConfigsResponse;
 use mirroring::{CombinedConfigs, SourceConfigs, combine_configs};
-use model::{ErrorCode, TopicName};
+use model::TopicName;
 use sorting::Collect as _;
 
 use crate::source::Listing;
@@ -38,18 +37,18 @@ impl<'a> ConfigReader<'a> {
     /// because each attempt could take the whole timeout.
     pub async fn ask(&mut self, source: &mut Cluster, topics: &[TopicName]) {
         self.answers.retain(|_, answer| answer.is_err());
-        let mut by_broker = BTreeMap::<i32, Vec<TopicName>>::new();
+        let mut by_broker = BTreeMap::<i32, Vec<Resource>>::new();
         for topic in topics {
             for broker in self.brokers_of(topic) {
                 if !self.answers.contains_key(&broker) {
-                    by_broker.entry(broker).or_default().push(topic.clone());
+                    by_broker.entry(broker).or_default().push(Resource::topic(topic));
                 }
             }
         }
-        let requests = Vec::from_iter(by_broker.iter().map(|(broker, topics)| (*broker, request(topics))));
+        let requests = Vec::from_iter(by_broker.iter().map(|(broker, topics)| (*broker, query().request(topics))));
         let requests = requests.iter().map(|(broker, request)| (*broker, request)).collect();
         for (broker, response) in source.call_brokers(requests).await {
-            self.answers.insert(broker, response.map(described));
+            self.answers.insert(broker, response.map(|response| described(&by_broker[&broker], response)));
         }
     }
 
@@ -107,37 +106,29 @@ impl<'a> ConfigReader<'a> {
 
 /// Reads the configs of a topic from the given broker.
 pub async fn configs_at(broker: &mut Connection, topic: &TopicName) -> Result<SourceConfigs> {
-    let response = client::cluster::call(broker, &request(std::slice::from_ref(topic)), TIMEOUT).await?;
-    take(&mut described(response), topic).map_err(ClientError::Invalid)
+    let resources = [Resource::topic(topic)];
+    let response = client::cluster::call(broker, &query().request(&resources), TIMEOUT).await?;
+    take(&mut described(&resources, response), topic).map_err(ClientError::Invalid)
 }
 
 fn take(described: &mut Described, topic: &str) -> Result<SourceConfigs, String> {
     described.remove(topic).unwrap_or_else(|| Err("the source does not describe it".to_owned()))
 }
 
-/// Builds the request. Its tagged field makes a source that runs Ottla also report whether each topic is itself a copy.
-fn request(topics: &[TopicName]) -> DescribeConfigsRequest {
-    let all_keys = DescribeConfigsResource::default()
-        .with_resource_type(ResourceType::TOPIC.0)
-        .with_configuration_keys(None)
-        .with_unknown_tagged_field(mirroring::TAG, Default::default());
-    let resources = topics.iter().map(|name| all_keys.clone().with_resource_name(string(name))).collect();
-    DescribeConfigsRequest::default().with_resources(resources)
+/// Returns the query. Its tagged field makes a source that runs Ottla also report whether each topic is itself a copy.
+fn query() -> Query<'static> {
+    Query { fields: [(mirroring::TAG, Default::default())].into(), ..Query::default() }
 }
 
-fn described(response: DescribeConfigsResponse) -> Described {
-    let described = response.results.into_iter().map(|result| {
-        let entries = result.configs.into_iter().filter_map(|it| {
-            Some((it.name.to_string(), (it.value?.to_string(), it.config_source == ConfigSource::Topic.code())))
-        });
-        let configs = match ErrorCode::from_code(result.error_code) {
-            Some(ErrorCode::None) => Ok(entries.collect_map()),
-            Some(ErrorCode::TopicAuthorizationFailed) => {
-                Err("the login lacks the right DescribeConfigs on it".to_owned())
-            }
-            _ => Err(format!("its configs cannot be read: {}", client::error::name(result.error_code))),
-        };
-        (result.resource_name.to_string(), configs)
+fn described(topics: &[Resource], response: DescribeConfigsResponse) -> Described {
+    let entry = |it: Entry| {
+        Some((it.name.to_string(), (it.value?.to_string(), it.config_source == ConfigSource::Topic.code())))
+    };
+    let answers = configs::answers(topics, response).into_iter().map(|answer| match answer {
+        Answer::Known(entries) => Ok(entries.into_iter().filter_map(entry).collect_map()),
+        Answer::Absent => Err("its configs cannot be read: UNKNOWN_TOPIC_OR_PARTITION".to_owned()),
+        Answer::Hidden(_) => Err("the login lacks the right DescribeConfigs on it".to_owned()),
+        Answer::Unreachable(error) => Err(format!("its configs cannot be read: {error}")),
     });
-    described.collect_map()
+    topics.iter().map(|topic| topic.name.clone()).zip(answers).collect_map()
 }

@@ -4,20 +4,17 @@ pub mod arguments;
 pub mod reach;
 pub mod why;
 
+use client::admin::acls::{self, ANY};
 use client::cluster::Cluster;
-use client::protocol::string;
-use kafka_protocol::messages::create_acls_request::AclCreation;
-use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
-use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest};
-use model::acl::{Acl, AclFilter, AclOperation, AclPermissionType, PatternType, ResourceType, WILDCARD};
+use model::acl::{Acl, AclFilter, AclOperation, AclPermissionType, PatternType, WILDCARD};
 use serde::Serialize;
 use sorting::Order as _;
 
 use crate::commands::running::ClusterCommand;
-use crate::frame::error::{self, ToolError};
+use crate::frame::error::ToolError;
 use crate::frame::report::changes::Changes;
 use crate::frame::report::{Report, Table};
-use crate::queries::acl::{ANY, ListedAcl, describe, read, read_all};
+use crate::queries::acl::{ListedAcl, describe, read_all};
 use arguments::{AddArgs, FilterArgs};
 use reach::Syntax;
 
@@ -97,7 +94,7 @@ fn list(acls: &[Acl]) -> Report {
 
 async fn add(cluster: &mut Cluster, acls: &[Acl], is_dry_run: bool) -> Result<Report, ToolError> {
     let mut changes = Changes::new(is_dry_run);
-    let denials = read(cluster, &AclFilter { permission_type: AclPermissionType::Deny, ..ANY }).await;
+    let denials = read_all(cluster, &[AclFilter { permission_type: AclPermissionType::Deny, ..ANY }]).await;
     for acl in acls {
         changes.warn(reach::warning(acl, Syntax::Options));
         changes.warn(overriding_denial(denials.as_deref().unwrap_or_default(), acl));
@@ -162,29 +159,13 @@ fn only(acl: &Acl) -> AclFilter {
 
 /// Creates ACLs, and returns the result of each.
 pub async fn create(cluster: &mut Cluster, acls: &[Acl]) -> Result<Vec<Result<(), ToolError>>, ToolError> {
-    let creation = |acl: &Acl| {
-        AclCreation::default()
-            .with_resource_type(acl.resource_type.code())
-            .with_resource_name(string(&acl.resource_name))
-            .with_resource_pattern_type(acl.pattern_type.code())
-            .with_principal(string(&acl.principal))
-            .with_host(string(&acl.host))
-            .with_operation(acl.operation.code())
-            .with_permission_type(acl.permission_type.code())
-    };
-    let request = CreateAclsRequest::default().with_creations(acls.iter().map(creation).collect());
-    let response = cluster.call(&request).await?;
-    Ok(response.results.iter().map(|result| error::check(result.error_code, result.error_message.as_deref())).collect())
+    Ok(acls::create(cluster, acls).await?.into_iter().map(|result| Ok(result?)).collect())
 }
 
 /// Deletes exactly these ACLs, and returns the result of each.
 pub async fn delete(cluster: &mut Cluster, acls: &[Acl]) -> Result<Vec<Result<(), ToolError>>, ToolError> {
-    let response = cluster.call(&deletion(&Vec::from_iter(acls.iter().map(only)))).await?;
-    let results = response.filter_results.iter().map(|result| {
-        error::check(result.error_code, result.error_message.as_deref())?;
-        result.matching_acls.iter().try_for_each(|acl| error::check(acl.error_code, acl.error_message.as_deref()))
-    });
-    Ok(results.collect())
+    let results = acls::delete(cluster, &Vec::from_iter(acls.iter().map(only))).await?;
+    Ok(results.into_iter().map(|deleted| deleted?.into_iter().try_for_each(|(_, result)| Ok(result?))).collect())
 }
 
 async fn remove(cluster: &mut Cluster, args: &FilterArgs, is_dry_run: bool) -> Result<Report, ToolError> {
@@ -201,19 +182,10 @@ async fn remove(cluster: &mut Cluster, args: &FilterArgs, is_dry_run: bool) -> R
         return Ok(changes.report("removed"));
     }
     let (mut removed, mut outcome) = (Vec::new(), Ok(()));
-    for result in cluster.call(&deletion(&filters)).await?.filter_results {
-        outcome = outcome.and(error::check(result.error_code, result.error_message.as_deref()));
-        for acl in result.matching_acls {
-            let found = Acl {
-                resource_type: ResourceType::from_code(acl.resource_type),
-                resource_name: acl.resource_name.to_string(),
-                pattern_type: PatternType::from_code(acl.pattern_type),
-                principal: acl.principal.to_string(),
-                host: acl.host.to_string(),
-                operation: AclOperation::from_code(acl.operation),
-                permission_type: AclPermissionType::from_code(acl.permission_type),
-            };
-            removed.push((found, error::check(acl.error_code, acl.error_message.as_deref())));
+    for result in acls::delete(cluster, &filters).await? {
+        match result {
+            Ok(deleted) => removed.extend(deleted),
+            Err(error) => outcome = outcome.and(Err(ToolError::from(error))),
         }
     }
     if removed.is_empty() {
@@ -221,21 +193,7 @@ async fn remove(cluster: &mut Cluster, args: &FilterArgs, is_dry_run: bool) -> R
     }
     removed.order_by(|(a, _), (b, _)| a.cmp(b));
     for (acl, result) in removed {
-        changes.add(describe(&acl), result);
+        changes.add(describe(&acl), result.map_err(ToolError::from));
     }
     Ok(changes.report("removed").ended_by(outcome.err()))
-}
-
-fn deletion(filters: &[AclFilter]) -> DeleteAclsRequest {
-    let filter = |filter: &AclFilter| {
-        DeleteAclsFilter::default()
-            .with_resource_type_filter(filter.resource_type.code())
-            .with_resource_name_filter(filter.resource_name.as_deref().map(string))
-            .with_pattern_type_filter(filter.pattern_type.code())
-            .with_principal_filter(filter.principal.as_deref().map(string))
-            .with_host_filter(filter.host.as_deref().map(string))
-            .with_operation(filter.operation.code())
-            .with_permission_type(filter.permission_type.code())
-    };
-    DeleteAclsRequest::default().with_filters(filters.iter().map(filter).collect())
 }

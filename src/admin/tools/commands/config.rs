@@ -8,19 +8,18 @@ use std::path::PathBuf;
 
 use client::cluster::Cluster;
 use config::Scope;
-use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
-use kafka_protocol::messages::{ListConfigResourcesRequest, MetadataRequest};
+use kafka_protocol::messages::MetadataRequest;
 use model::ErrorCode;
 use serde::Serialize;
 use sorting::{Collect as _, Order as _};
 
 use crate::commands::running::ClusterCommand;
-use crate::frame::error::{self, ToolError};
+use crate::frame::error::ToolError;
 use crate::frame::report::changes::Changes;
 use crate::frame::report::{Report, Table};
 use crate::queries::configs::{
-    self, ConfigChanges, RECORDS_PER_REQUEST, RESOURCES_PER_REQUEST, Resource, ResourceType, alter_all, describe_each,
-    is_invisible, is_set_on, text,
+    self, ConfigChanges, Entry, Query, RECORDS_PER_REQUEST, RESOURCES_PER_REQUEST, Resource, ResourceType, alter_all,
+    describe_each, is_set_on, required, text,
 };
 use crate::queries::consequences::Forecast;
 use crate::queries::patterns::TopicArguments;
@@ -192,7 +191,8 @@ fn source(number: i8) -> &'static str {
 async fn get(cluster: &mut Cluster, resources: &[Resource], keys: &[String], all: bool) -> Result<Report, ToolError> {
     let keys: Vec<&str> = keys.iter().map(String::as_str).collect();
     cluster.accept_partial_results();
-    let results = configs::describe_each(cluster, resources, (!keys.is_empty()).then_some(&keys)).await?;
+    let query = if keys.is_empty() { Query::default() } else { Query::of(&keys) };
+    let results = Vec::from_iter(describe_each(cluster, resources, &query).await?.into_iter().map(required));
     let (is_nothing_known, mut described) = (results.iter().all(Result::is_err), Vec::new());
     for (resource, result) in resources.iter().zip(results) {
         let configs = if is_nothing_known { Some(result?) } else { tolerate(cluster, resource, result)? };
@@ -202,8 +202,7 @@ async fn get(cluster: &mut Cluster, resources: &[Resource], keys: &[String], all
         }
         described.push(configs.unwrap_or_default());
     }
-    let is_shown =
-        |config: &DescribeConfigsResourceResult| all || !keys.is_empty() || config.config_source != DEFAULT_CONFIG;
+    let is_shown = |config: &Entry| all || !keys.is_empty() || config.config_source != DEFAULT_CONFIG;
     Ok(report(resources, described, is_shown))
 }
 
@@ -235,42 +234,35 @@ fn tolerate<T>(cluster: &Cluster, resource: &Resource, result: Result<T, ToolErr
 async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
     cluster.accept_partial_results();
     let metadata = cluster.metadata(&MetadataRequest::default().with_topics(None)).await?;
-    let topics = metadata.topics.iter().filter_map(|topic| topic.name.as_ref());
-    let mut resources: Vec<Resource> = topics.map(|name| Resource::topic(name)).collect();
-    resources.order_by(|a, b| a.name.cmp(&b.name));
-    resources.push(Resource::broker_defaults());
+    let listed = match client::admin::configs::list(cluster, &[]).await {
+        Err(error) if error.is(ErrorCode::UnsupportedVersion) => Vec::new(),
+        listing => listing?.complete()?,
+    };
+    // The list also has the topics that Metadata hides.
+    let of_kind = |kind| listed.iter().filter(move |it| it.kind == kind).cloned();
+    let visible = metadata.topics.iter().filter_map(|topic| Some(Resource::topic(topic.name.as_ref()?)));
+    let topics = Vec::from_iter(visible.chain(of_kind(ResourceType::Topic)).collect_set());
+    let mut resources = vec![Resource::broker_defaults()];
     resources.extend(metadata.brokers.iter().map(|broker| Resource::broker(broker.node_id.0)));
     let replicas = metadata.topics.iter().flat_map(|topic| &topic.partitions).flat_map(|it| &it.replica_nodes);
     let is_down = |id: &i32| !metadata.brokers.iter().any(|broker| broker.node_id.0 == *id);
     for id in replicas.map(|id| id.0).filter(is_down).collect_set() {
         cluster.missing().add_detail(format!("the configuration of broker {id}"), &"the broker is down");
     }
-    let response = match cluster.call(&ListConfigResourcesRequest::default()).await {
-        Err(error) if error.is(ErrorCode::UnsupportedVersion) => Default::default(),
-        response => response?,
-    };
-    error::check(response.error_code, None)?;
-    for kind in [ResourceType::Group, ResourceType::ClientMetrics] {
-        let of_kind = response.config_resources.iter().filter(|it| it.resource_type == kind as i8);
-        resources.extend(of_kind.map(|it| Resource { kind, name: it.resource_name.to_string() }));
+    resources.extend(of_kind(ResourceType::Group).chain(of_kind(ResourceType::ClientMetrics)));
+    let mut described = configs::of_topics(cluster, "the configuration", &topics, None).await?;
+    for (resource, answer) in resources.iter().zip(describe_each(cluster, &resources, &Query::default()).await?) {
+        described.push(tolerate(cluster, resource, required(answer))?);
     }
-    let mut described = Vec::new();
-    for (resource, result) in resources.iter().zip(configs::describe_each(cluster, &resources, None).await?) {
-        let mut configs = match result {
-            Err(error) if is_invisible(&error) => Vec::new(),
-            result => tolerate(cluster, resource, result)?.unwrap_or_default(),
-        };
+    let resources = [topics, resources].concat();
+    let mut described = Vec::from_iter(described.into_iter().map(Option::unwrap_or_default));
+    for (resource, configs) in resources.iter().zip(&mut described) {
         configs.retain(|config| is_set_on(resource, config));
-        described.push(configs);
     }
     Ok(report(&resources, described, |_| true))
 }
 
-fn report(
-    resources: &[Resource],
-    described: Vec<Vec<DescribeConfigsResourceResult>>,
-    is_shown: impl Fn(&DescribeConfigsResourceResult) -> bool,
-) -> Report {
+fn report(resources: &[Resource], described: Vec<Vec<Entry>>, is_shown: impl Fn(&Entry) -> bool) -> Report {
     let mut table = Table::new(["RESOURCE", "KEY", "VALUE", "SOURCE"]);
     let mut rows = Vec::new();
     for (resource, mut configs) in resources.iter().zip(described) {
@@ -313,7 +305,7 @@ async fn change(
     let batch_size = (RECORDS_PER_REQUEST / changes.len()).clamp(1, RESOURCES_PER_REQUEST);
     for ((_, only_validates), request) in requests {
         for batch in request.chunks(batch_size) {
-            let altered = alter_all(cluster, &batch.to_vec(), only_validates).await;
+            let altered = alter_all(cluster, batch, only_validates).await;
             let altered = altered.unwrap_or_else(|error| vec![Err(error); batch.len()]);
             for ((resource, _), result) in batch.iter().zip(altered) {
                 outcomes.insert(resource.clone(), result.and(allowed(resource)));
@@ -357,8 +349,8 @@ async fn check_removals(
         return Ok(for_all(Err(ToolError::Usage(format!("{key}: to unset a key, give it without a value")))));
     }
     let mut outcomes = BTreeMap::new();
-    for (resource, present) in resources.iter().zip(describe_each(cluster, resources, None).await?) {
-        let outcome = present.and_then(|present| {
+    for (resource, present) in resources.iter().zip(describe_each(cluster, resources, &Query::default()).await?) {
+        let outcome = required(present).and_then(|present| {
             let is_set = |key: &str| present.iter().any(|config| *config.name == *key && is_set_on(resource, config));
             let missing: Vec<&str> = removed.iter().copied().filter(|key| !is_set(key)).collect();
             if missing.is_empty() {

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use client::cluster::Cluster;
-use kafka_protocol::messages::ListConfigResourcesRequest;
 use model::acl::{Acl, AclOperation, AclPermissionType, PatternType, ResourceType, WILDCARD};
 use model::{ErrorCode, InternalTopic};
 use serde::Serialize;
@@ -13,10 +12,12 @@ use sorting::Order as _;
 use crate::commands::apply::rules::{self, ExportedRule};
 use crate::commands::apply::{current, keys, yaml};
 use crate::commands::running::ClusterCommand;
-use crate::frame::error::{self, ToolError};
+use crate::frame::error::ToolError;
 use crate::frame::report::{Report, lines, note};
 use crate::queries::configs::{self, Configs, Resource};
+use crate::queries::hidden::HiddenTopics;
 use crate::queries::schema::client::has_registry;
+use crate::queries::topic::is_internal;
 use crate::queries::{acl, quota};
 
 /// The options of `ottla export`.
@@ -196,6 +197,13 @@ async fn broker_defaults(cluster: &mut Cluster) -> Result<Configs, ToolError> {
 
 async fn topics(cluster: &mut Cluster) -> Result<Vec<ExportedTopic>, ToolError> {
     let mut topics = current::topics(cluster).await?;
+    // Say what the file lacks, because a login that sees those topics would delete them with `apply --prune`.
+    let missing = cluster.missing();
+    match HiddenTopics::in_cluster(cluster, |name| topics.contains_key(name) || is_internal(name)).await {
+        Ok(hidden) if hidden.is_empty() => {}
+        Ok(hidden) => missing.add_entries("some topics", &format!("the cluster has {hidden}")),
+        Err(error) => missing.add_entries("any topics that this login may not describe", &error.context("listing all")),
+    }
     // Leave out the topic of the built-in schema registry. The registry creates that topic by itself, with as many
     // replicas as its cluster has room for.
     let schemas = InternalTopic::Schemas.name();
@@ -213,14 +221,13 @@ async fn topics(cluster: &mut Cluster) -> Result<Vec<ExportedTopic>, ToolError> 
 }
 
 async fn groups(cluster: &mut Cluster) -> Result<Vec<ExportedGroup>, ToolError> {
-    if !cluster.supports(wire::ApiKey::ListConfigResources as i16, 1) {
-        note("the configurations of groups are left out: Apache Kafka lists them from 4.1 on");
-        return Ok(Vec::new());
-    }
-    let request = ListConfigResourcesRequest::default().with_resource_types(vec![configs::ResourceType::Group as i8]);
-    let response = cluster.call(&request).await?;
-    error::check(response.error_code, None)?;
-    let groups = response.config_resources.iter().map(|group| Resource::group(&group.resource_name)).collect();
+    let groups = match client::admin::configs::list(cluster, &[configs::ResourceType::Group]).await {
+        Err(error) if error.is(ErrorCode::UnsupportedVersion) => {
+            note("the configurations of groups are left out: Apache Kafka lists them from 4.1 on");
+            return Ok(Vec::new());
+        }
+        listing => listing?.complete()?,
+    };
     Ok(configs(cluster, groups).await?.into_iter().map(|(name, configs)| ExportedGroup { name, configs }).collect())
 }
 

@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 
 use client::cluster::Cluster;
 use config::{ConfigSource, FindingKind, Settings};
-use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use serde::Serialize;
 use sorting::{Collect as _, Order as _};
 
@@ -19,7 +18,7 @@ use crate::commands::check_config::{self, StartupCheck};
 use crate::commands::running::ClusterCommand;
 use crate::frame::error::ToolError;
 use crate::frame::report::{Report, counted, lines};
-use crate::queries::configs::{self, Resource};
+use crate::queries::configs::{self, Entry, Query, Resource};
 use crate::queries::partition::state::{self, PartitionState};
 use crate::queries::{broker, features, hidden, quorum};
 use finding::{Finding, Severity};
@@ -157,8 +156,9 @@ async fn of_brokers(
         found.entry((Severity::Obstacle, message)).or_default().push(broker.broker_id.0);
     }
     let resources: Vec<Resource> = running.iter().map(|broker| Resource::broker(broker.broker_id.0)).collect();
-    for (broker, described) in running.iter().zip(configs::describe_each(cluster, &resources, None).await?) {
-        let of_broker = match described {
+    for (broker, described) in running.iter().zip(configs::describe_each(cluster, &resources, &Query::default()).await?)
+    {
+        let of_broker = match configs::required(described) {
             Ok(entries) => {
                 let dynamic = entries.iter().filter(|entry| entry.config_source == ConfigSource::DynamicBroker.code());
                 let dormant = Vec::from_iter(dynamic.filter_map(|entry| rules::of_dynamic(&entry.name)));
@@ -190,10 +190,10 @@ async fn of_topics(cluster: &mut Cluster, partitions: &[PartitionState]) -> Resu
     let names: BTreeSet<&str> = partitions.iter().map(|partition| partition.topic.as_str()).collect_set();
     let resources: Vec<Resource> = names.iter().map(|name| Resource::topic(name)).collect();
     let mut findings = Vec::new();
-    for (name, described) in names.iter().zip(configs::describe_each(cluster, &resources, None).await?) {
-        let of_topic = match described {
-            Ok(entries) => rules::of_topic(&settings(entries, |source| source == ConfigSource::Topic.code())),
-            Err(error) if error.is(model::ErrorCode::UnknownTopicOrPartition) => Vec::new(),
+    for (name, described) in names.iter().zip(configs::describe_each(cluster, &resources, &Query::default()).await?) {
+        let of_topic = match described.proven() {
+            Ok(Some(entries)) => rules::of_topic(&settings(entries, |source| source == ConfigSource::Topic.code())),
+            Ok(None) => Vec::new(),
             Err(error) => vec![(Severity::Obstacle, format!("its configs cannot be read: {error}"))],
         };
         let finding = |(severity, message)| Finding { severity, subject: format!("topic {name}"), message };
@@ -238,7 +238,7 @@ async fn of_topic_rules(cluster: &mut Cluster) -> Vec<Finding> {
 }
 
 /// Returns the visible values that come from the selected sources.
-fn settings(mut entries: Vec<DescribeConfigsResourceResult>, is_selected: impl Fn(i8) -> bool) -> Settings {
+fn settings(mut entries: Vec<Entry>, is_selected: impl Fn(i8) -> bool) -> Settings {
     entries.retain(|entry| is_selected(entry.config_source));
     configs::values(entries)
 }

@@ -1,25 +1,12 @@
 //! Reads ACLs.
 
+use client::admin::acls::{self, ANY};
 use client::cluster::Cluster;
-use client::protocol::string;
 use host::task::compiled_once;
-use kafka_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};
-use model::acl::{Acl, AclFilter, AclOperation, AclPermissionType, PatternType, ResourceType, WILDCARD};
+use model::acl::{Acl, AclFilter, WILDCARD};
 use serde::Serialize;
-use sorting::Order as _;
 
-use crate::frame::error::{self, ToolError};
-
-/// The filter that matches every ACL.
-pub const ANY: AclFilter = AclFilter {
-    resource_type: ResourceType::Any,
-    resource_name: None,
-    pattern_type: PatternType::Any,
-    principal: None,
-    host: None,
-    operation: AclOperation::Any,
-    permission_type: AclPermissionType::Any,
-};
+use crate::frame::error::ToolError;
 
 /// An ACL. Types and operations are spelled as in Kafka.
 #[derive(Debug, Serialize)]
@@ -71,48 +58,7 @@ pub async fn all(cluster: &mut Cluster) -> Result<Vec<Acl>, ToolError> {
 
 /// Returns the ACLs that match any of the filters, sorted.
 pub async fn read_all(cluster: &mut Cluster, filters: &[AclFilter]) -> Result<Vec<Acl>, ToolError> {
-    // A request has only one filter.
-    let requests = Vec::from_iter(filters.iter().map(description));
-    let mut acls = Vec::new();
-    for response in cluster.call_all(&requests).await? {
-        acls.extend(acls_in(response)?);
-    }
-    acls.order();
-    acls.dedup();
-    Ok(acls)
-}
-
-/// Returns the ACLs that match a filter.
-pub async fn read(cluster: &mut Cluster, filter: &AclFilter) -> Result<Vec<Acl>, ToolError> {
-    acls_in(cluster.call(&description(filter)).await?)
-}
-
-fn description(filter: &AclFilter) -> DescribeAclsRequest {
-    DescribeAclsRequest::default()
-        .with_resource_type_filter(filter.resource_type.code())
-        .with_resource_name_filter(filter.resource_name.as_deref().map(string))
-        .with_pattern_type_filter(filter.pattern_type.code())
-        .with_principal_filter(filter.principal.as_deref().map(string))
-        .with_host_filter(filter.host.as_deref().map(string))
-        .with_operation(filter.operation.code())
-        .with_permission_type(filter.permission_type.code())
-}
-
-fn acls_in(response: DescribeAclsResponse) -> Result<Vec<Acl>, ToolError> {
-    error::check(response.error_code, response.error_message.as_deref())?;
-    let mut acls = Vec::new();
-    for resource in response.resources {
-        acls.extend(resource.acls.iter().map(|acl| Acl {
-            resource_type: ResourceType::from_code(resource.resource_type),
-            resource_name: resource.resource_name.to_string(),
-            pattern_type: PatternType::from_code(resource.pattern_type),
-            principal: acl.principal.to_string(),
-            host: acl.host.to_string(),
-            operation: AclOperation::from_code(acl.operation),
-            permission_type: AclPermissionType::from_code(acl.permission_type),
-        }));
-    }
-    Ok(acls)
+    Ok(acls::describe(cluster, filters).await?.complete()?)
 }
 
 /// Describes an ACL in one line, such as `ALLOW User:alice READ on TOPIC orders (LITERAL)`.

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use client::ClientError;
+use client::admin::log_dirs::{self, LogDirs, Query};
 use client::cluster::Cluster;
 use host::task::compiled_once;
+use kafka_protocol::messages::DescribeClusterRequest;
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
-use kafka_protocol::messages::{DescribeClusterRequest, DescribeLogDirsRequest, DescribeLogDirsResponse};
 use kafka_protocol::protocol::Request as _;
+use model::ErrorCode;
 use serde::Serialize;
 use sorting::Collect as _;
 use wire::own_fields::{self, RemoteLog};
@@ -35,7 +37,8 @@ pub struct ListedBroker {
     pub leaders: usize,
     /// The number of its replicas.
     pub replicas: usize,
-    /// The size of its logs in bytes; null if the broker is fenced, does not respond or denies access.
+    /// The size of its logs in bytes; null if the broker is fenced, does not respond, denies access, or has an offline
+    /// log directory.
     pub log_bytes: Option<i64>,
 }
 
@@ -45,7 +48,7 @@ impl ListedBroker {
     pub(crate) fn new(
         broker: &DescribeClusterBroker,
         partitions: &[state::PartitionState],
-        dirs: Option<&Result<DescribeLogDirsResponse, ClientError>>,
+        dirs: Option<&Result<LogDirs, ClientError>>,
         hidden: &HiddenTopics,
     ) -> Self {
         let id = broker.broker_id.0;
@@ -59,7 +62,7 @@ impl ListedBroker {
             is_unreachable: matches!(dirs, Some(Err(error)) if error.is_transient()),
             leaders: partitions.iter().filter(|partition| partition.leader == Some(id)).count(),
             replicas: visible_replicas + listing.map_or(0, |listing| hidden.replicas(listing)),
-            log_bytes: listing.map(log_bytes),
+            log_bytes: listing.and_then(|dirs| log_bytes(dirs).ok()),
         }
     }
 }
@@ -73,8 +76,13 @@ pub async fn brokers(cluster: &mut Cluster) -> Result<Vec<ListedBroker>, ToolErr
     let partitions = state::read_metadata(cluster, None).await?;
     let registered = registered(cluster, &partitions).await?;
     let dirs = log_dirs(cluster, &registered).await;
-    for (id, error) in dirs.iter().filter_map(|(id, dirs)| Some((id, dirs.as_ref().err()?))) {
-        cluster.missing().add_detail(format!("the log size of broker {id}"), error);
+    for (id, dirs) in &dirs {
+        let Err(error) = dirs.as_ref().map_err(Clone::clone).and_then(log_bytes) else { continue };
+        cluster.missing().add_detail(format!("the log size of broker {id}"), &error);
+        if error.is(ErrorCode::ClusterAuthorizationFailed) {
+            let what = "the leaders and replicas of any topics that this login may not describe";
+            cluster.missing().add_detail(what, &"counting them needs Describe on the cluster");
+        }
     }
     let hidden = HiddenTopics::in_log_dirs(cluster, &Vec::from_iter(dirs.values().flatten()), &partitions).await?;
     if !hidden.is_empty() {
@@ -110,17 +118,15 @@ pub async fn registered(
 pub async fn log_dirs(
     cluster: &mut Cluster,
     brokers: &[DescribeClusterBroker],
-) -> BTreeMap<i32, Result<DescribeLogDirsResponse, ClientError>> {
-    let ids = brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| broker.broker_id.0).collect();
-    let request = DescribeLogDirsRequest::default().with_topics(None);
-    let mut request = request.with_unknown_tagged_fields(own_fields::request::<RemoteLog>());
-    request.unknown_tagged_fields.extend(own_fields::request::<own_fields::NodeTroubles>());
-    request.unknown_tagged_fields.extend(own_fields::request::<own_fields::DirectoryShortages>());
-    own_fields::insert(&mut request.unknown_tagged_fields, &own_fields::ReplicaQuery::default());
-    cluster.call_each(ids, &request, |response| response.error_code).await.collect_map()
+) -> BTreeMap<i32, Result<LogDirs, ClientError>> {
+    let ids = Vec::from_iter(brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| broker.broker_id.0));
+    let mut fields = own_fields::request::<RemoteLog>();
+    fields.extend(own_fields::request::<own_fields::NodeTroubles>());
+    fields.extend(own_fields::request::<own_fields::DirectoryShortages>());
+    own_fields::insert(&mut fields, &own_fields::ReplicaQuery::default());
+    log_dirs::describe(cluster, &ids, &Query { partitions: None, fields }).await
 }
 
-fn log_bytes(response: &DescribeLogDirsResponse) -> i64 {
-    let partitions = response.results.iter().flat_map(|dir| &dir.topics).flat_map(|topic| &topic.partitions);
-    partitions.map(|partition| partition.partition_size).sum()
+fn log_bytes(dirs: &LogDirs) -> Result<i64, ClientError> {
+    Ok(dirs.replicas().complete()?.iter().map(|(_, replica)| replica.partition_size).sum())
 }

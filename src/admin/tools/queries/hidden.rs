@@ -6,16 +6,17 @@
 
 use std::collections::BTreeSet;
 
+use client::admin::configs::{self, Resource, ResourceType};
+use client::admin::log_dirs::{self, LogDirs, Query};
 use client::cluster::Cluster;
 use client::protocol::topic_name;
+use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse, MetadataRequest};
 use model::ErrorCode;
 use sorting::Collect as _;
 
 use crate::frame::error::ToolError;
 use crate::frame::report::counted;
-use crate::queries::configs::all_topics;
 use crate::queries::partition::state::PartitionState;
 
 /// The names of topics that the client may not describe. They are counted, and never shown.
@@ -29,12 +30,21 @@ impl HiddenTopics {
     /// The metadata cannot be read.
     pub async fn in_log_dirs(
         cluster: &mut Cluster,
-        responses: &[&DescribeLogDirsResponse],
+        dirs: &[&LogDirs],
         visible: &[PartitionState],
     ) -> Result<Self, ToolError> {
-        let topics = responses.iter().flat_map(|response| &response.results).flat_map(|dir| &dir.topics);
-        let names = topics.map(|topic| topic.name.as_str()).collect_set();
+        let names = dirs.iter().flat_map(|dirs| dirs.replicas().partial().0).map(|(topic, _)| topic).collect_set();
         Self::among(cluster, names, visible).await
+    }
+
+    /// Returns the hidden topics of the whole cluster. `is_known` tells which topics the client has already seen.
+    ///
+    /// # Errors
+    /// As for [`all_topics`].
+    pub async fn in_cluster(cluster: &mut Cluster, is_known: impl Fn(&str) -> bool) -> Result<Self, ToolError> {
+        let mut all = all_topics(cluster).await?;
+        all.retain(|topic| !is_known(&topic.name));
+        Self::among(cluster, all.iter().map(|topic| topic.name.as_str()).collect_set(), &[]).await
     }
 
     async fn among(
@@ -62,10 +72,9 @@ impl HiddenTopics {
     }
 
     /// Counts a broker's replicas of the hidden topics.
-    pub fn replicas(&self, response: &DescribeLogDirsResponse) -> usize {
-        let topics = response.results.iter().flat_map(|dir| &dir.topics);
-        let hidden = topics.filter(|topic| self.0.contains(topic.name.as_str()));
-        hidden.flat_map(|topic| &topic.partitions).filter(|replica| !replica.is_future_key).count()
+    pub fn replicas(&self, dirs: &LogDirs) -> usize {
+        let (replicas, _) = dirs.replicas().partial();
+        replicas.iter().filter(|(topic, replica)| self.0.contains(*topic) && !replica.is_future_key).count()
     }
 
     /// Returns an error that says how many topics are hidden, and what the login needs. `holder` is the subject of its
@@ -82,6 +91,24 @@ impl std::fmt::Display for HiddenTopics {
     }
 }
 
+/// Returns all topics, also those that the client may not describe. Apache Kafka before 4.1 cannot list them, so there
+/// this returns the topics that have a replica on a running broker.
+///
+/// # Errors
+/// The client lacks DescribeConfigs on the cluster, or Describe for an older release. A broker does not respond.
+pub async fn all_topics(cluster: &mut Cluster) -> Result<Vec<Resource>, ToolError> {
+    match configs::list(cluster, &[ResourceType::Topic]).await {
+        Err(error) if error.is(ErrorCode::UnsupportedVersion) => {}
+        listing => return Ok(listing?.complete()?),
+    }
+    let running = cluster.broker_ids().await?;
+    let mut topics = BTreeSet::new();
+    for dirs in log_dirs::describe(cluster, &running, &Query::default()).await.into_values() {
+        topics.extend(dirs?.replicas().partial().0.into_iter().map(|(topic, _)| Resource::topic(topic)));
+    }
+    Ok(Vec::from_iter(topics))
+}
+
 /// Checks that `visible` has all the partitions that have a replica on one of `brokers`.
 ///
 /// # Errors
@@ -94,18 +121,17 @@ pub async fn ensure_none_on(
     let mut running = cluster.broker_ids().await?;
     running.retain(|id| brokers.contains(id));
     let mut unchecked = brokers.clone();
-    let request = DescribeLogDirsRequest::default().with_topics(None);
-    for (id, response) in cluster.call_each(running, &request, |response| response.error_code).await {
-        let response = match response {
-            Ok(response) => response,
+    for (id, dirs) in log_dirs::describe(cluster, &running, &Query::default()).await {
+        let dirs = match dirs {
+            Ok(dirs) => dirs,
             Err(error) if error.is_transient() => continue,
             Err(error) => return Err(ToolError::from(error).context(format!("the replicas of broker {id}"))),
         };
-        let hidden = HiddenTopics::in_log_dirs(cluster, &[&response], visible).await?;
+        let hidden = HiddenTopics::in_log_dirs(cluster, &[&dirs], visible).await?;
         if !hidden.is_empty() {
             return Err(hidden.refusal(&format!("broker {id} has")));
         }
-        if response.results.iter().all(|dir| dir.error_code == 0) {
+        if dirs.replicas().complete().is_ok() {
             unchecked.remove(&id);
         }
     }

@@ -35,7 +35,9 @@ fn respond(key: ApiKey, version: i16) -> Vec<u8> {
             let brokers = vec![DescribeClusterBroker::default().with_broker_id(BrokerId(1))];
             encode(&DescribeClusterResponse::default().with_brokers(brokers), version)
         }
-        ApiKey::DescribeLogDirs => encode(&DescribeLogDirsResponse::default(), version),
+        ApiKey::DescribeLogDirs => {
+            encode(&DescribeLogDirsResponse::default().with_results(vec![Default::default()]), version)
+        }
         ApiKey::DescribeConfigs => encode(&topic_configs(ErrorCode::None), version),
         ApiKey::ListPartitionReassignments => encode(&ListPartitionReassignmentsResponse::default(), version),
         ApiKey::FindCoordinator => {

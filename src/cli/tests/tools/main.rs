@@ -17,6 +17,7 @@ mod group_commands;
 mod groups;
 #[cfg(target_os = "linux")]
 mod hangups;
+mod hidden_configs;
 mod interruptions;
 mod json;
 mod logins;
@@ -46,6 +47,8 @@ mod stand_ins;
 mod startup;
 #[path = "../../../node/broker/test_port.rs"]
 mod test_port;
+mod unused;
+mod transactions;
 mod warnings;
 
 use std::path::Path;

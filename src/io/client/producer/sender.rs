@@ -6,14 +6,11 @@ use std::time::Duration;
 
 use host::clock::{Instant, monotonic, now};
 use host::task::JoinSet;
-use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::produce_response::PartitionProduceResponse;
-use kafka_protocol::messages::{
-    DescribeConfigsRequest, InitProducerIdRequest, MetadataRequest, ProduceRequest, ProduceResponse,
-};
+use kafka_protocol::messages::{InitProducerIdRequest, MetadataRequest, ProduceRequest, ProduceResponse};
 use model::acl::AclOperation;
 use model::batch::Batch;
 use model::{ErrorCode, ProducerEpoch, ProducerId, Timestamp};
@@ -22,9 +19,10 @@ use sorting::{Collect as _, Order as _};
 use super::NewRecord;
 use super::accumulator::{Accumulator, ReadyBatch};
 use crate::Connection;
+use crate::admin::configs::{self, Query, Resource};
 use crate::cluster::{self, Cluster, RETRY_INTERVAL};
 use crate::error::{self, ClientError};
-use crate::protocol::{string, topic_name};
+use crate::protocol::topic_name;
 
 /// No more input is read while at least this many bytes are buffered.
 const MAX_BUFFERED: usize = 64 << 20;
@@ -469,13 +467,9 @@ fn may_describe_configs(topic: &MetadataResponseTopic) -> bool {
 
 /// Returns the topic's limit, if the client may see it.
 async fn max_message_bytes(cluster: &mut Cluster, topic: &str) -> Option<usize> {
-    const TOPIC_RESOURCE: i8 = 2;
-    let resource = DescribeConfigsResource::default()
-        .with_resource_type(TOPIC_RESOURCE)
-        .with_resource_name(string(topic))
-        .with_configuration_keys(Some(vec![string("max.message.bytes")]));
-    let response = cluster.call(&DescribeConfigsRequest::default().with_resources(vec![resource])).await.ok()?;
-    response.results.first()?.configs.first()?.value.as_ref()?.parse().ok()
+    let described = configs::describe(cluster, &[Resource::topic(topic)], &Query::of(&["max.message.bytes"])).await;
+    let entries = described.ok()?.pop()?.proven().ok()??;
+    entries.first()?.value.as_ref()?.parse().ok()
 }
 
 async fn read<I: Input>(mut input: I) -> Event<I> {

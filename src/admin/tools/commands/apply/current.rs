@@ -9,7 +9,7 @@ use model::ErrorCode;
 
 use super::keys;
 use crate::frame::error::ToolError;
-use crate::queries::configs::{self, Resource};
+use crate::queries::configs::{self, Query, Resource};
 use crate::queries::partition::state;
 use crate::queries::topic;
 
@@ -49,11 +49,13 @@ pub async fn configs(
     cluster: &mut Cluster,
     resources: Vec<Resource>,
 ) -> Result<BTreeMap<Resource, OwnConfigs>, ToolError> {
-    let described = configs::describe_each(cluster, &resources, None).await?;
+    let described = configs::describe_each(cluster, &resources, &Query::default()).await?;
     let mut all = BTreeMap::new();
     for (resource, result) in resources.into_iter().zip(described) {
         let mut own = OwnConfigs::new();
-        for config in result.map_err(|error| error.context(format!("the configuration of {resource}")))? {
+        for config in
+            configs::required(result).map_err(|error| error.context(format!("the configuration of {resource}")))?
+        {
             if state_keys::is_exported(&config.name) && configs::is_set_on(&resource, &config) {
                 let is_secret = config.is_sensitive || keys::is_secret(&resource, &config.name);
                 own.insert(config.name.to_string(), config.value.filter(|_| !is_secret).map(|value| value.to_string()));

@@ -7,9 +7,9 @@ mod rates;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use client::admin::log_dirs::{self, Query};
 use client::cluster::Cluster;
 use client::protocol::joined;
-use kafka_protocol::messages::DescribeLogDirsRequest;
 use model::ErrorCode;
 use planning::plan::{Brokers, Key, Move};
 use planning::planner::{self, Partition, Tolerance};
@@ -203,24 +203,32 @@ async fn read_plan(cluster: &mut Cluster, args: &BalanceArgs) -> Result<BalanceP
     let mut sizes = BTreeMap::<Key, i64>::new();
     let mut excluded = BTreeSet::new();
     let mut rooms = BTreeMap::new();
-    let request = DescribeLogDirsRequest::default().with_topics(None);
-    for (id, dirs) in cluster.call_each(racks.keys().copied().collect(), &request, |it| it.error_code).await {
+    let mut gaps = Vec::new();
+    for (id, dirs) in log_dirs::describe(cluster, &Vec::from_iter(racks.keys().copied()), &Query::default()).await {
         let dirs = dirs?;
         let hidden = HiddenTopics::in_log_dirs(cluster, &[&dirs], &states).await?;
         if !hidden.is_empty() {
             return Err(hidden.refusal(&format!("broker {id} has")));
         }
-        for topic in dirs.results.iter().flat_map(|dir| &dir.topics) {
-            for replica in &topic.partitions {
-                let size = sizes.entry((topic.name.to_string(), replica.partition_index)).or_default();
-                *size = replica.partition_size.max(*size);
-            }
+        let (replicas, offline) = dirs.replicas().partial();
+        gaps.extend(offline);
+        for (topic, replica) in replicas {
+            let size = sizes.entry((topic.to_owned(), replica.partition_index)).or_default();
+            *size = replica.partition_size.max(*size);
         }
-        if args.exclude.contains(&id) || crate::commands::partition::hosts::is_cordoned(cluster, id, &dirs).await? {
+        if args.exclude.contains(&id)
+            || crate::commands::partition::hosts::is_cordoned(cluster, id, &dirs.response).await?
+        {
             excluded.insert(id);
         } else {
-            rooms.insert(id, rates::room(&dirs));
+            rooms.insert(id, rates::room(&dirs.response));
         }
+    }
+    // A partition that no broker lists is new and empty, unless it may be in an offline directory.
+    if let Some(gap) = gaps.first()
+        && let Some(unlisted) = states.iter().find(|it| !sizes.contains_key(&(it.topic.clone(), it.partition)))
+    {
+        return Err(ToolError::from(gap.error().clone()).context(format!("the size of {} is unknown", unlisted.name())));
     }
     let size = |it: &PartitionState| sizes.get(&(it.topic.clone(), it.partition)).copied().unwrap_or_default();
     let sizes = Vec::from_iter(states.iter().map(size));

@@ -135,8 +135,13 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
     state::add_eligible_replicas(cluster, &mut partitions).await?;
     let registered = registered(cluster, &partitions).await?;
     let hidden = HiddenTopics::in_log_dirs(cluster, &Vec::from_iter(dirs.values().flatten()), &partitions).await?;
+    // Only the log directories reveal hidden topics.
+    let is_denied = dirs.values().any(|it| it.as_ref().is_err_and(|it| it.is(ErrorCode::ClusterAuthorizationFailed)));
     if !hidden.is_empty() {
         cluster.missing().add_entries("the health of some topics", &format!("the brokers have {hidden}"));
+    } else if is_denied {
+        let what = "the health of any topics that this login may not describe";
+        cluster.missing().add_entries(what, &"finding them needs Describe on the cluster");
     }
     let down: Vec<i32> = registered.iter().filter(|it| it.is_fenced).map(|it| it.broker_id.0).collect();
     let running: Vec<i32> = registered.iter().filter(|it| !it.is_fenced).map(|it| it.broker_id.0).collect();
@@ -154,6 +159,7 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
             }
             None => {}
             Some(Ok(dirs)) => {
+                let dirs = &dirs.response;
                 problems.extend(brokers::log_dirs(id, dirs, args.max_disk_usage));
                 let reported = own_fields::get(&dirs.unknown_tagged_fields);
                 troubles::add(&format!("broker {id}"), reported, &mut problems, &mut warnings);
@@ -200,7 +206,7 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
     problems.order_by_key(|it| (it.severity, it.topic.is_some() && it.kind != Kind::NoLeader));
 
     Ok(Health {
-        is_healthy: problems.is_empty() && hidden.is_empty(),
+        is_healthy: problems.is_empty() && hidden.is_empty() && !is_denied,
         brokers: registered.len(),
         partitions: partitions.len(),
         problems,
@@ -226,8 +232,11 @@ async fn examine_topics(
     let resources: Vec<Resource> =
         topics.iter().flat_map(|it| it.first()).map(|it| Resource::topic(&it.topic)).collect();
     let keys = [topics::CONFIGS, throttle::REPLICAS].concat();
-    let described = configs::describe_visible(cluster, &resources, Some(&keys)).await?;
-    let topics = Vec::from_iter(topics.into_iter().zip(described.into_iter().map(configs::values)));
+    let described =
+        configs::of_topics(cluster, "the minimum ISR and the other settings", &resources, Some(&keys)).await?;
+    // A topic with unknown settings still gets the checks that need none.
+    let described = described.into_iter().map(|entries| configs::values(entries.unwrap_or_default()));
+    let topics = Vec::from_iter(topics.into_iter().zip(described));
     let redundancy = redundancy::check(cluster, &topics, running.len() + down.len()).await;
     let mut warnings = redundancy.warnings;
     // Only the active controller can tell that no partition is being moved.

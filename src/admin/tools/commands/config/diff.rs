@@ -4,14 +4,13 @@ use std::collections::BTreeMap;
 
 use client::cluster::Cluster;
 use config::{Default, Scope};
-use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use serde::Serialize;
 use sorting::{Collect as _, Order as _};
 
 use super::{DEFAULT_CONFIG, source};
 use crate::frame::error::ToolError;
 use crate::frame::report::{Report, Table};
-use crate::queries::configs::{Resource, ResourceType, describe_all, describe_with_synonyms, text};
+use crate::queries::configs::{Entry, Query, Resource, ResourceType, describe_all, describe_each, required, text};
 
 /// The output of `ottla config diff`.
 #[derive(Debug, Serialize)]
@@ -66,12 +65,16 @@ pub async fn compared_each(
     cluster: &mut Cluster,
     resources: &[Resource],
 ) -> Result<Vec<Result<Vec<ComparedConfig>, ToolError>>, ToolError> {
-    let all = resources.iter().zip(describe_with_synonyms(cluster, resources, None).await?);
-    Ok(all.map(|(resource, described)| Ok(with_defaults(resource, described?))).collect())
+    let all = resources.iter().zip(describe_each(cluster, resources, &with_synonyms()).await?);
+    Ok(all.map(|(resource, described)| Ok(with_defaults(resource, required(described)?))).collect())
 }
 
-fn with_defaults(resource: &Resource, described: Vec<DescribeConfigsResourceResult>) -> Vec<ComparedConfig> {
-    let config = |config: DescribeConfigsResourceResult| ComparedConfig {
+fn with_synonyms() -> Query<'static> {
+    Query { with_synonyms: true, ..Query::default() }
+}
+
+fn with_defaults(resource: &Resource, described: Vec<Entry>) -> Vec<ComparedConfig> {
+    let config = |config: Entry| ComparedConfig {
         key: config.name.to_string(),
         value: value(&config),
         default: default(resource.kind, &config),
@@ -91,7 +94,7 @@ pub async fn diff(cluster: &mut Cluster, resources: &[Resource]) -> Result<Repor
     cluster.accept_partial_results();
     let (names, left, right) = match resources {
         [resource] => {
-            let configs = describe_with_synonyms(cluster, resources, None).await?.remove(0)?.into_iter();
+            let configs = required(describe_each(cluster, resources, &with_synonyms()).await?.remove(0))?.into_iter();
             let changed: Vec<_> = configs.filter(|config| config.config_source != DEFAULT_CONFIG).collect();
             (
                 [resource.to_string(), "default".to_owned()],
@@ -116,21 +119,18 @@ pub async fn diff(cluster: &mut Cluster, resources: &[Resource]) -> Result<Repor
     Ok(Report::new(table.to_string(), &ConfigDiff { sides: names.clone(), differences }))
 }
 
-fn values(
-    configs: &[DescribeConfigsResourceResult],
-    value_of: impl Fn(&DescribeConfigsResourceResult) -> Option<String>,
-) -> Values {
+fn values(configs: &[Entry], value_of: impl Fn(&Entry) -> Option<String>) -> Values {
     configs.iter().map(|config| (config.name.to_string(), value_of(config))).collect_map()
 }
 
-fn value(config: &DescribeConfigsResourceResult) -> Option<String> {
+fn value(config: &Entry) -> Option<String> {
     config.value.as_ref().map(|value| value.to_string())
 }
 
 /// Returns the default of a key, as reported by DescribeConfigs. Falls back to Ottla's built-in default if the response
 /// has no default or gives it in another unit. For example, the default of `retention.ms` may be reported as
 /// `log.retention.hours`.
-fn default(kind: ResourceType, config: &DescribeConfigsResourceResult) -> Option<String> {
+fn default(kind: ResourceType, config: &Entry) -> Option<String> {
     if let Some(synonym) = config.synonyms.iter().find(|synonym| synonym.source == DEFAULT_CONFIG)
         && synonym.name.ends_with(".hours") == config.name.ends_with(".hours")
     {
@@ -184,7 +184,7 @@ mod tests {
             .with_name(string("log.retention.hours"))
             .with_value(Some(string("168")))
             .with_source(DEFAULT_CONFIG);
-        let config = DescribeConfigsResourceResult::default().with_name(string("retention.ms"));
+        let config = Entry::default().with_name(string("retention.ms"));
         assert_eq!(default(ResourceType::Topic, &config.with_synonyms(vec![hours])).as_deref(), Some("604800000"));
     }
 }

@@ -6,7 +6,7 @@ use kafka_protocol::messages::describe_configs_response::DescribeConfigsSynonym;
 
 use super::source;
 use crate::frame::error::ToolError;
-use crate::queries::configs::{Resource, ResourceType, describe_with_synonyms};
+use crate::queries::configs::{Query, Resource, ResourceType, describe_each, required};
 
 /// A value that a resource inherits.
 #[derive(Debug)]
@@ -75,7 +75,8 @@ async fn synonyms(
     resource: &Resource,
     key: &str,
 ) -> Result<Vec<DescribeConfigsSynonym>, ToolError> {
-    let described = describe_with_synonyms(cluster, std::slice::from_ref(resource), Some(&[key])).await?.remove(0)?;
+    let query = Query { keys: Some(&[key]), with_synonyms: true, ..Query::default() };
+    let described = required(describe_each(cluster, std::slice::from_ref(resource), &query).await?.remove(0))?;
     Ok(described.into_iter().flat_map(|config| config.synonyms).collect())
 }
 

@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
+use client::admin::log_dirs::{self, Query};
 use client::cluster::Cluster;
-use kafka_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
+use kafka_protocol::messages::DescribeLogDirsResponse;
 use model::ErrorCode;
 use planning::hosts::{Closed, Hosts};
 
@@ -23,9 +24,8 @@ pub async fn read(cluster: &mut Cluster, partitions: &[PartitionState]) -> Resul
         hosts.closed.extend(broker.is_fenced.then_some((broker.broker_id.0, Closed::Down)));
     }
     let running = Vec::from_iter(hosts.open());
-    let request = DescribeLogDirsRequest::default().with_topics(Some(Vec::new()));
-    for (id, dirs) in cluster.call_each(running, &request, |it| it.error_code).await {
-        match async { is_cordoned(cluster, id, &dirs?).await }.await {
+    for (id, dirs) in log_dirs::describe(cluster, &running, &Query::of(&[])).await {
+        match async { is_cordoned(cluster, id, &dirs?.response).await }.await {
             Ok(is_cordoned) => hosts.closed.extend(is_cordoned.then_some((id, Closed::Cordoned))),
             // Moving replicas does not require the right to read configs, so go on. The controller still enforces a
             // cordon.

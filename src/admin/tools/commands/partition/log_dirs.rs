@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use client::admin::log_dirs::{self, Query};
 use client::cluster::Cluster;
 use client::protocol::{string, topic_name};
 use host::clock::monotonic;
+use kafka_protocol::messages::AlterReplicaLogDirsRequest;
 use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
-use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
-use kafka_protocol::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest};
-use model::ErrorCode;
+use model::{ErrorCode, TopicPartition};
 
 use crate::frame::error::{self, ToolError};
 
@@ -99,12 +99,10 @@ enum Progress {
 }
 
 async fn progress(cluster: &mut Cluster, wanted: &DirMove) -> Result<Progress, ToolError> {
-    let topic =
-        DescribableLogDirTopic::default().with_topic(topic_name(&wanted.topic)).with_partitions(vec![wanted.partition]);
-    let request = DescribeLogDirsRequest::default().with_topics(Some(vec![topic]));
-    let response = cluster.call_broker(wanted.broker, &request).await?;
-    error::check(response.error_code, None)?;
-    let dir = response.results.iter().filter(|dir| *dir.log_dir == *wanted.log_dir);
+    let query = Query::of(&[TopicPartition::new(wanted.topic.as_str(), wanted.partition)]);
+    let all =
+        log_dirs::describe(cluster, &[wanted.broker], &query).await.into_values().collect::<Result<Vec<_>, _>>()?;
+    let dir = all.iter().flat_map(|dirs| &dirs.response.results).filter(|dir| *dir.log_dir == *wanted.log_dir);
     let replica = dir.flat_map(|dir| &dir.topics).flat_map(|topic| &topic.partitions).next();
     Ok(match replica {
         None => Progress::Elsewhere,

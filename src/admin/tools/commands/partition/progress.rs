@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{IsTerminal as _, stderr};
 
+use client::admin::log_dirs::{self, Query};
 use client::cluster::Cluster;
-use client::protocol::topic_name;
 use host::clock::{Instant, monotonic};
 use host::task::compiled_once;
-use kafka_protocol::messages::DescribeLogDirsRequest;
-use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
+use model::TopicPartition;
 use planning::plan::Move;
 use sorting::Collect as _;
 
@@ -40,8 +39,24 @@ pub struct Progress {
     measured_at: Option<Instant>,
 }
 
-/// The sizes of replicas, by broker, topic and partition.
-type Sizes = BTreeMap<(i32, String, i32), i64>;
+/// The sizes of replicas.
+#[derive(Default)]
+struct Sizes {
+    /// The listed replicas, by broker, topic and partition.
+    listed: BTreeMap<(i32, String, i32), i64>,
+    /// The brokers that have listed all their replicas.
+    complete: BTreeSet<i32>,
+}
+
+impl Sizes {
+    /// Returns the size of a replica: 0 if the broker does not have it, and `None` if that is unknown.
+    fn of(&self, planned: &Move, broker: i32) -> Option<i64> {
+        match self.listed.get(&(broker, planned.topic.clone(), planned.partition)) {
+            None if self.complete.contains(&broker) => Some(0),
+            size => size.copied(),
+        }
+    }
+}
 
 impl Progress {
     /// Creates the progress display. An empty plan stands for the moves in progress.
@@ -58,7 +73,7 @@ impl Progress {
         if self.plan.is_empty() {
             self.plan = throttle::copies(&[], &state::read(cluster, None).await.unwrap_or_default());
         }
-        let copied = copied(&self.plan, &sizes(cluster, &self.plan).await);
+        let copied = copied(&self.plan, &sizes(cluster, &self.plan).await).unwrap_or_default();
         let mut line = format!("{} left", report::counted(left, "partition"));
         if let Some(percent) = copied.percent() {
             let forecast = self.pace.forecast(monotonic(), copied).map(|it| format!(", {it}")).unwrap_or_default();
@@ -140,51 +155,42 @@ impl Pace {
 pub async fn bytes_copied(cluster: &mut Cluster, partitions: &[&PartitionState]) -> Vec<Copied> {
     let moves: Vec<Move> = partitions.iter().map(|partition| partition.move_to(partition.target())).collect();
     let sizes = sizes(cluster, &moves).await;
-    moves.iter().map(|planned| copied(std::slice::from_ref(planned), &sizes)).collect()
+    moves.iter().map(|planned| copied(std::slice::from_ref(planned), &sizes).unwrap_or_default()).collect()
 }
 
 /// Returns the sizes of the replicas in a plan, skipping brokers that do not respond.
 async fn sizes(cluster: &mut Cluster, plan: &[Move]) -> Sizes {
-    let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
-    for planned in plan {
-        topics.entry(&planned.topic).or_default().push(planned.partition);
-    }
-    let topic = |(name, partitions): (&str, Vec<i32>)| {
-        DescribableLogDirTopic::default().with_topic(topic_name(name)).with_partitions(partitions)
-    };
-    let request = DescribeLogDirsRequest::default().with_topics(Some(topics.into_iter().map(topic).collect()));
-    let mut brokers: BTreeSet<i32> =
-        plan.iter().flat_map(|planned| planned.from.iter().chain(&planned.to)).copied().collect_set();
+    let partitions = Vec::from_iter(plan.iter().map(|it| TopicPartition::new(it.topic.as_str(), it.partition)));
+    let involved = plan.iter().flat_map(|planned| planned.from.iter().chain(&planned.to)).collect_set();
     // Skip the brokers that are not running: a broker may be drained precisely because it is down.
-    let running = cluster.broker_ids().await.unwrap_or_default();
-    brokers.retain(|id| running.contains(id));
-    let mut sizes = Sizes::new();
-    for (id, response) in cluster.call_brokers(brokers.into_iter().map(|id| (id, &request)).collect()).await {
-        let Ok(response) = response else { continue };
-        for topic in response.results.iter().flat_map(|dir| &dir.topics) {
-            for partition in topic.partitions.iter().filter(|partition| !partition.is_future_key) {
-                sizes.insert((id, topic.name.to_string(), partition.partition_index), partition.partition_size);
-            }
+    let mut brokers = cluster.broker_ids().await.unwrap_or_default();
+    brokers.retain(|id| involved.contains(id));
+    let mut sizes = Sizes::default();
+    for dirs in log_dirs::describe(cluster, &brokers, &Query::of(&partitions)).await.into_values().flatten() {
+        let (replicas, gaps) = dirs.replicas().partial();
+        for (topic, replica) in replicas.into_iter().filter(|(_, replica)| !replica.is_future_key) {
+            sizes.listed.insert((dirs.broker, topic.to_owned(), replica.partition_index), replica.partition_size);
+        }
+        if gaps.is_empty() {
+            sizes.complete.insert(dirs.broker);
         }
     }
     sizes
 }
 
-/// Returns the bytes copied to new replicas so far, and the total to copy.
-fn copied(plan: &[Move], sizes: &Sizes) -> Copied {
-    let size = |planned: &Move, id: &i32| {
-        sizes.get(&(*id, planned.topic.clone(), planned.partition)).copied().unwrap_or_default()
-    };
+/// Returns the bytes copied to new replicas so far, and the total to copy. Returns `None` unless the size of each new
+/// replica is known, and of one old replica of its partition.
+fn copied(plan: &[Move], sizes: &Sizes) -> Option<Copied> {
     let mut sum = Copied::default();
     for planned in plan {
-        // Once a move has ended, its old replicas may all be gone.
-        let full_size = planned.from.iter().chain(&planned.to).map(|id| size(planned, id)).max().unwrap_or_default();
+        let largest = |brokers: &[i32]| brokers.iter().filter_map(|id| sizes.of(planned, *id)).max();
         for id in planned.added() {
-            sum.bytes += size(planned, &id);
-            sum.total += full_size;
+            sum.bytes += sizes.of(planned, id)?;
+            // Once a move has ended, its old replicas may all be gone.
+            sum.total += largest(&planned.from)?.max(largest(&planned.to)?);
         }
     }
-    sum
+    Some(sum)
 }
 
 #[cfg(test)]
@@ -196,7 +202,10 @@ mod tests {
         let plan =
             [Move { topic: "orders".to_owned(), partition: 0, from: vec![1, 2], to: vec![1, 3, 4], ..Move::default() }];
         let sizes = [(1, 100), (2, 90), (3, 40)].map(|(id, size)| ((id, "orders".to_owned(), 0), size));
-        assert_eq!(copied(&plan, &Sizes::from(sizes)), Copied { bytes: 40, total: 200 });
+        let known = |listed: &[_], complete| Sizes { listed: listed.iter().cloned().collect_map(), complete };
+        assert_eq!(copied(&plan, &known(&sizes, [4].into())), Some(Copied { bytes: 40, total: 200 }));
+        assert_eq!(copied(&plan, &known(&sizes, [].into())), None, "broker 4 has not answered");
+        assert_eq!(copied(&plan, &known(&sizes[2..], [4].into())), None, "no old replica has answered");
     }
 
     #[test]

@@ -7,7 +7,7 @@ use config::{NodeConfig, preset};
 use kafka_protocol::messages::MetadataRequest;
 
 use crate::frame::error::ToolError;
-use crate::queries::configs::{self, Resource};
+use crate::queries::configs::{self, Query, Resource};
 
 /// The number of breaches that are listed one by one.
 const MAX_LISTED: usize = 20;
@@ -17,15 +17,13 @@ pub(super) async fn on_topics(cluster: &mut Cluster, rule: &TopicRule) -> Result
     let mut topics = leaders::topics(cluster, &[]).await?;
     topics.retain(|topic| rule.covers(leaders::name(topic).as_ref()));
     let resources = Vec::from_iter(topics.iter().map(|topic| Resource::topic(leaders::name(topic).as_ref())));
-    let described = configs::describe_visible(cluster, &resources, None).await?;
+    let described = configs::of_topics(cluster, "the breaches", &resources, None).await?;
     // `TopicState` takes a node's configuration, to look up the defaults of keys that a topic does not set. The
     // response to DescribeConfigs already includes those defaults, so any node's configuration will do.
     let node = NodeConfig::from_settings(preset::single_node()).map_err(|error| ToolError::Usage(error.plain()))?;
     let mut warnings = Vec::new();
     for ((topic, resource), entries) in topics.iter().zip(&resources).zip(described) {
-        if entries.is_empty() {
-            continue;
-        }
+        let Some(entries) = entries else { continue };
         let Ok(state) = TopicState::new(&node, &configs::values(entries)) else { continue };
         let replicas = topic.partitions.iter().map(|partition| partition.replica_nodes.len()).min();
         for breach in rule.breaches(&state.with_size(topic.partitions.len(), replicas.unwrap_or_default())) {
@@ -50,11 +48,14 @@ pub(super) async fn on_brokers(cluster: &mut Cluster, name: &str) -> Vec<String>
     let Ok(metadata) = cluster.metadata(&request).await else { return Vec::new() };
     let brokers = Vec::from_iter(metadata.brokers.iter().map(|broker| Resource::broker(broker.node_id.0)));
     let key = format!("{RULE_PREFIX}{name}");
-    let described = configs::describe_each(cluster, &brokers, Some(&[key.as_str()])).await.unwrap_or_default();
+    let described = configs::describe_each(cluster, &brokers, &Query::of(&[key.as_str()])).await.unwrap_or_default();
     let mut warnings = Vec::new();
     for (broker, entries) in brokers.iter().zip(described) {
-        if entries.is_ok_and(|entries| entries.iter().any(|entry| entry.is_sensitive)) {
-            warnings.push(format!("{broker} does not know rules, and lets clients trim the partitions that it leads"));
+        match configs::required(entries) {
+            Ok(entries) if entries.iter().any(|entry| entry.is_sensitive) => warnings
+                .push(format!("{broker} does not know rules, and lets clients trim the partitions that it leads")),
+            Ok(_) => {}
+            Err(error) => cluster.missing().add_detail(format!("whether {broker} knows rules"), &error),
         }
     }
     warnings

@@ -5,26 +5,22 @@ use std::ops::Range;
 
 use client::cluster::Cluster;
 use client::leaders::{self, EARLIEST, LATEST, Results};
-use client::protocol::string;
 use host::task::compiled_once;
-use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::BrokerId;
 use kafka_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
-use kafka_protocol::messages::{BrokerId, DescribeConfigsRequest};
 use model::{ErrorCode, TopicPartition, Uuid};
 use serde::Serialize;
 use sorting::{Collect as _, Order as _};
 
 use crate::commands::completion;
-use crate::frame::error::{self, ToolError};
+use crate::frame::error::ToolError;
 use crate::frame::report::{Report, Table, lines};
 use crate::frame::time::format_datetime;
+use crate::queries::configs::{self, Resource};
 use crate::queries::topic::described::{DescribedPartition, DescribedTopic};
 use crate::queries::topic::producers::{self, TopicProducer};
 use crate::queries::topic::retention::retentions;
 use crate::queries::topic::sizes::sizes;
-
-/// `ConfigResource.Type.TOPIC`.
-const TOPIC_RESOURCE: i8 = 2;
 
 /// `DescribeConfigsResponse.ConfigSource.DEFAULT_CONFIG`.
 const DEFAULT_CONFIG: i8 = 5;
@@ -149,19 +145,12 @@ async fn configs(
     cluster: &mut Cluster,
     topics: &[MetadataResponseTopic],
 ) -> Result<BTreeMap<String, BTreeMap<String, Option<String>>>, ToolError> {
-    let resource = |topic: &MetadataResponseTopic| {
-        DescribeConfigsResource::default()
-            .with_resource_type(TOPIC_RESOURCE)
-            .with_resource_name(string(&leaders::name(topic)))
-            .with_configuration_keys(None)
-    };
-    let request = DescribeConfigsRequest::default().with_resources(topics.iter().map(resource).collect());
+    let resources = Vec::from_iter(topics.iter().map(|topic| Resource::topic(&leaders::name(topic))));
     let mut topics = BTreeMap::new();
-    for topic in cluster.call(&request).await?.results {
-        error::check(topic.error_code, topic.error_message.as_deref())?;
-        let overrides = topic.configs.into_iter().filter(|config| config.config_source != DEFAULT_CONFIG);
+    for (topic, entries) in resources.iter().zip(configs::describe_all(cluster, &resources, None).await?) {
+        let overrides = entries.into_iter().filter(|config| config.config_source != DEFAULT_CONFIG);
         let overrides = overrides.map(|config| (config.name.to_string(), config.value.map(|value| value.to_string())));
-        topics.insert(topic.resource_name.to_string(), overrides.collect_map());
+        topics.insert(topic.name.clone(), overrides.collect_map());
     }
     Ok(topics)
 }

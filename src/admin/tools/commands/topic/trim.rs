@@ -165,7 +165,7 @@ async fn check_topics(cluster: &mut Cluster, topics: &[String]) -> Result<Outcom
     let mut outcomes = rights::on_topics(cluster, topics, AclOperation::Delete).await?;
     let protection = rule::Protection::read(cluster).await;
     let resources = Vec::from_iter(topics.iter().map(|topic| Resource::topic(topic)));
-    let described = configs::describe_each(cluster, &resources, Some(&[POLICY])).await?;
+    let described = configs::of_topics(cluster, "the cleanup policy", &resources, Some(&[POLICY])).await?;
     for (topic, described) in topics.iter().zip(described) {
         let Some(outcome @ Ok(())) = outcomes.get_mut(topic) else { continue };
         *outcome = if crate::queries::topic::is_internal(topic) {
@@ -177,12 +177,9 @@ async fn check_topics(cluster: &mut Cluster, topics: &[String]) -> Result<Outcom
     Ok(outcomes)
 }
 
-/// Fails if a topic is only compacted. Passes if the client may not see the topic's configuration.
-fn check_policy(described: Result<Configs, ToolError>) -> Result<(), ToolError> {
-    let policy = match described {
-        Err(error) if configs::is_invisible(&error) => return Ok(()),
-        described => described?.remove(POLICY).unwrap_or_default(),
-    };
+/// Fails if a topic is known to be only compacted.
+fn check_policy(described: Option<Configs>) -> Result<(), ToolError> {
+    let Some(policy) = described.and_then(|mut configs| configs.remove(POLICY)) else { return Ok(()) };
     // An empty cleanup policy also allows trimming (KIP-1161).
     if policy.contains("compact") && !policy.contains("delete") {
         return Err(ToolError::kafka(ErrorCode::PolicyViolation, "cleanup.policy does not include delete"));

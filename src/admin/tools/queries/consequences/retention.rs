@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use client::cluster::Cluster;
 use client::leaders;
 use config::Scope;
-use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult as Described;
 use model::{ErrorCode, TopicPartition};
 
 use super::extent::{Cut, Limits};
 use crate::frame::error::ToolError;
-use crate::queries::configs::{self, ConfigChanges, Configs, Resource, ResourceType, all_topics};
+use crate::queries::configs::{self, ConfigChanges, Configs, Entry, Query, Resource, ResourceType};
+use crate::queries::hidden::all_topics;
 
 const POLICY: &str = "cleanup.policy";
 
@@ -85,7 +85,7 @@ pub async fn cuts(cluster: &mut Cluster, changes: &Changes<'_>) -> Result<Cuts, 
         affected.extend(visible.keys().cloned());
     }
     let resources = Vec::from_iter(affected);
-    let described = configs::describe_each(cluster, &resources, Some(&KEYS)).await?;
+    let described = configs::describe_each(cluster, &resources, &Query::of(&KEYS)).await?;
 
     let removes_keys = |values: &Values<'_>| values.values().any(Option::is_none);
     let mut brokers = Ok(Vec::new());
@@ -94,7 +94,7 @@ pub async fn cuts(cluster: &mut Cluster, changes: &Changes<'_>) -> Result<Cuts, 
     }
 
     let mut cuts = Cuts::default();
-    for (resource, described) in resources.iter().zip(described) {
+    for (resource, described) in resources.iter().zip(described.into_iter().map(configs::required)) {
         let topic = visible.get(resource);
         let is_unknown = described.as_ref().is_err_and(|error| error.is(ErrorCode::UnknownTopicOrPartition));
         if topic.is_none() && is_unknown {
@@ -142,11 +142,12 @@ impl Broker {
     /// topic are not enough, because they lack `log.retention.hours`, and are those of a single broker.
     async fn read_all(cluster: &mut Cluster, changes: &Changes<'_>) -> Result<Vec<Self>, ToolError> {
         let resources = Vec::from_iter(cluster.broker_ids().await?.into_iter().map(Resource::broker));
-        let described =
-            configs::describe_with_synonyms(cluster, &resources, Some(&Vec::from_iter(default_keys()))).await?;
+        let keys = Vec::from_iter(default_keys());
+        let query = Query { with_synonyms: true, ..Query::of(&keys) };
+        let described = configs::describe_each(cluster, &resources, &query).await?;
         let mut brokers = Vec::new();
         let mut failure = ToolError::Connection("no broker is known".to_owned());
-        for (resource, described) in resources.iter().zip(described) {
+        for (resource, described) in resources.iter().zip(described.into_iter().map(configs::required)) {
             match described {
                 Ok(described) => brokers.push(Self::new(resource, &described, changes)),
                 Err(error) if changes.contains_key(resource) => return Err(error),
@@ -156,7 +157,7 @@ impl Broker {
         if brokers.is_empty() { Err(failure) } else { Ok(brokers) }
     }
 
-    fn new(resource: &Resource, described: &[Described], changes: &Changes<'_>) -> Self {
+    fn new(resource: &Resource, described: &[Entry], changes: &Changes<'_>) -> Self {
         let mut before = Defaults::default();
         for synonym in described.iter().flat_map(|config| &config.synonyms) {
             before.set(&synonym.name, synonym.source, synonym.value.as_deref());
@@ -171,7 +172,7 @@ impl Broker {
     }
 
     /// Returns what a topic loses on this broker. `own` has the changes of the topic's own configs.
-    fn cut(&self, described: &[Described], own: Option<&Values<'_>>) -> Option<Cut> {
+    fn cut(&self, described: &[Entry], own: Option<&Values<'_>>) -> Option<Cut> {
         let mut old = Configs::new();
         let mut new = Configs::new();
         for config in described {

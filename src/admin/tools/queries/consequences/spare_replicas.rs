@@ -9,7 +9,8 @@ use config::automatic::MIN_ISR;
 use super::connect;
 use crate::frame::error::ToolError;
 use crate::frame::report::{counted, first_few};
-use crate::queries::configs::{self, ConfigChanges, Resource, ResourceType, all_topics};
+use crate::queries::configs::{self, ConfigChanges, Query, Resource, ResourceType};
+use crate::queries::hidden::all_topics;
 
 /// The topics that lose their spare replica.
 #[derive(Debug, Default)]
@@ -53,9 +54,9 @@ impl SpareReplicas {
                 replica_counts.push(replicas);
             }
         }
-        let described = configs::describe_each(&mut cluster, &resources, Some(&[MIN_ISR])).await?;
+        let described = configs::describe_each(&mut cluster, &resources, &Query::of(&[MIN_ISR])).await?;
         for ((resource, replicas), described) in resources.into_iter().zip(replica_counts).zip(described) {
-            let config = match described {
+            let config = match configs::required(described) {
                 Ok(mut configs) => configs.pop().unwrap_or_default(),
                 Err(error) => {
                     found.gap = Some(error.context(resource).to_string());

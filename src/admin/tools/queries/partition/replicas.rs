@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use client::admin::log_dirs::{self, Query};
 use client::cluster::Cluster;
-use kafka_protocol::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest};
+use kafka_protocol::messages::AlterReplicaLogDirsRequest;
 use model::{ErrorCode, PartitionIndex, TopicId};
 use serde::Serialize;
 use sorting::Collect as _;
@@ -50,19 +51,17 @@ fn unsupported() -> ToolError {
 impl Reports {
     /// Asks all replicas of `partitions`.
     pub async fn read(cluster: &mut Cluster, partitions: &[&PartitionState]) -> Result<Self, ToolError> {
-        let (running, mut requests) = (cluster.broker_ids().await?, Vec::new());
+        let running = cluster.broker_ids().await?;
+        let mut queries = Vec::new();
         for broker in partitions.iter().flat_map(|it| &it.replicas).filter(|id| running.contains(id)).collect_set() {
             let partitions = partitions.iter().filter(|it| it.replicas.contains(broker)).map(|it| id_of(it)).collect();
             let fields = own_fields::with(&ReplicaQuery { partitions, ..Default::default() });
-            let request = DescribeLogDirsRequest::default().with_topics(Some(Vec::new()));
-            requests.push((*broker, request.with_unknown_tagged_fields(fields)));
+            queries.push((*broker, Query { fields, ..Query::of(&[]) }));
         }
-        let responses =
-            cluster.call_brokers(requests.iter().map(|(broker, request)| (*broker, request)).collect()).await;
-        let reports = responses.into_iter().map(|(broker, response)| {
-            let reports = response.map_err(ToolError::from).and_then(|response| {
-                error::check(response.error_code, None)?;
-                own_fields::get::<ReplicaReports>(&response.unknown_tagged_fields).ok_or_else(unsupported)
+        let all = log_dirs::describe_each(cluster, queries.iter().map(|(broker, query)| (*broker, query)).collect());
+        let reports = all.await.into_iter().map(|(broker, dirs)| {
+            let reports = dirs.map_err(ToolError::from).and_then(|dirs| {
+                own_fields::get::<ReplicaReports>(&dirs.response.unknown_tagged_fields).ok_or_else(unsupported)
             });
             (broker, reports.map(|all| all.replicas.into_iter().map(|it| (it.log.id.key(), it)).collect_map()))
         });

@@ -103,7 +103,12 @@ pub async fn set(
     }
     let mut extensions = ConfigChanges::new();
     for (topic, entries) in replicas(&plan) {
-        let current = |key: &str| lists.get(topic).and_then(|lists| lists.get(key)).map_or("", String::as_str);
+        // Writing a list that we could not read would remove the operator's entries, and no move could undo it.
+        let Some(lists) = lists.get(topic) else {
+            let message = format!("the throttle of topic {topic} cannot be read, which needs DescribeConfigs on it");
+            return Err(ToolError::kafka(ErrorCode::TopicAuthorizationFailed, message));
+        };
+        let current = |key: &str| lists.get(key).map_or("", String::as_str);
         let change =
             |(key, entries): (&str, Vec<String>)| (key.to_owned(), Some(extended(current(key), &marked, entries)));
         extensions.push((Resource::topic(topic), REPLICAS.into_iter().zip(entries).map(change).collect()));
@@ -188,7 +193,7 @@ async fn rewrite_marked(
 async fn alter_topics(cluster: &mut Cluster, changes: &ConfigChanges) -> Result<Vec<Result<(), ToolError>>, ToolError> {
     let mut results = Vec::new();
     for batch in changes.chunks(configs::RESOURCES_PER_REQUEST) {
-        results.extend(configs::alter_all(cluster, &batch.to_vec(), false).await?);
+        results.extend(configs::alter_all(cluster, batch, false).await?);
     }
     Ok(results)
 }
@@ -237,12 +242,14 @@ pub async fn note_remaining(cluster: &mut Cluster) -> Result<(), ToolError> {
     Ok(())
 }
 
-/// Returns the lists of throttled replicas, by topic.
+/// Returns the lists of throttled replicas, by topic. A topic whose lists are hidden is left out.
 async fn lists(cluster: &mut Cluster) -> Result<BTreeMap<String, Configs>, ToolError> {
     let topics = leaders::topics(cluster, &[]).await?;
     let topics: Vec<Resource> = topics.iter().map(|topic| Resource::topic(&leaders::name(topic))).collect();
-    let described = configs::describe_visible(cluster, &topics, Some(&REPLICAS)).await?;
-    Ok(topics.into_iter().map(|topic| topic.name).zip(described.into_iter().map(configs::values)).collect_map())
+    let described = configs::of_topics(cluster, "the throttles", &topics, Some(&REPLICAS)).await?;
+    let lists =
+        topics.into_iter().zip(described).filter_map(|(topic, lists)| Some((topic.name, configs::values(lists?))));
+    Ok(lists.collect_map())
 }
 
 /// Returns the rates that are set on each broker.
@@ -349,6 +356,20 @@ mod tests {
         let previous = PreviousRates(BTreeMap::from([(1, Configs::new())]));
         remove(&mut mock(&[], respond).await, &previous).await.unwrap();
         assert_eq!(ALTERED.load(Ordering::SeqCst), 1);
+    }
+
+    #[tokio::test]
+    async fn a_list_that_is_hidden_is_not_overwritten() {
+        let respond: Respond = |key, version| match key {
+            ApiKey::DescribeConfigs => encode(&topic_configs(ErrorCode::TopicAuthorizationFailed), version),
+            ApiKey::ListPartitionReassignments => {
+                encode(&kafka_protocol::messages::ListPartitionReassignmentsResponse::default(), version)
+            }
+            key => panic!("unexpected request {key:?}"),
+        };
+        let plan = [Move { topic: "orders".to_owned(), from: vec![2], to: vec![3], ..Move::default() }];
+        let error = set(&mut mock(&[2], respond).await, &plan, 1, &mut PreviousRates::default()).await.unwrap_err();
+        assert!(error.is(ErrorCode::TopicAuthorizationFailed), "{error}");
     }
 
     #[test]

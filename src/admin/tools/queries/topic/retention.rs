@@ -3,7 +3,7 @@
 use client::cluster::Cluster;
 use serde::Serialize;
 
-use crate::queries::configs::{self, Resource};
+use crate::queries::configs::{self, Query, Resource};
 
 const KEYS: [&str; 3] = ["cleanup.policy", "retention.ms", "retention.bytes"];
 
@@ -48,9 +48,10 @@ impl TopicRetention {
 pub async fn retentions(cluster: &mut Cluster, topics: &[&str]) -> Vec<Option<TopicRetention>> {
     let rules = crate::queries::rule::visible(cluster).await;
     let resources = Vec::from_iter(topics.iter().map(|name| Resource::topic(name)));
-    let described = configs::describe_each(cluster, &resources, Some(&KEYS)).await.unwrap_or_default();
-    let retention = |(topic, entries): (&&str, Result<_, _>)| {
-        let mut values = configs::values(entries.ok()?);
+    let described = configs::describe_each(cluster, &resources, &Query::of(&KEYS)).await;
+    let Ok(described) = described else { return topics.iter().map(|_| None).collect() };
+    let retention = |(topic, entries): (&&str, _)| {
+        let mut values = configs::values(configs::required(entries).ok()?);
         let [policy, ms, bytes] = KEYS.map(|key| values.remove(key));
         let protecting = rules.iter().flatten().filter(|(_, rule)| rule.protects(topic));
         let protected_by = rules.is_some().then(|| protecting.map(|(name, _)| name.clone()).collect());

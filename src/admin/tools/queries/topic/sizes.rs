@@ -1,15 +1,12 @@
 //! The sizes of partitions, on their leaders' disks and in remote storage.
 
-use std::collections::BTreeMap;
-
+use client::admin::log_dirs;
 use client::cluster::Cluster;
-use client::leaders::{self, Results};
-use client::protocol::topic_name;
-use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
+use client::leaders::Results;
 use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsPartition;
-use kafka_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
-use model::{TopicName, TopicPartition};
+use model::TopicPartition;
 use serde::Serialize;
+use sorting::Collect as _;
 use wire::own_fields::{self, RemoteLog};
 
 use crate::frame::error::ToolError;
@@ -37,28 +34,8 @@ pub struct RemotePart {
 
 /// Returns the size of each partition, as its leader reports it.
 pub async fn sizes(cluster: &mut Cluster, partitions: Vec<TopicPartition>) -> Result<Results<Size>, ToolError> {
-    let all = partitions.clone();
-    let request = |topics: BTreeMap<TopicName, Vec<i32>>| {
-        let topics = topics.into_iter().map(|(topic, partitions)| {
-            DescribableLogDirTopic::default().with_topic(topic_name(&topic)).with_partitions(partitions)
-        });
-        DescribeLogDirsRequest::default()
-            .with_topics(Some(topics.collect()))
-            .with_unknown_tagged_fields(own_fields::request::<RemoteLog>())
-    };
-    let results = |response: DescribeLogDirsResponse| {
-        if response.error_code != 0 {
-            return all.iter().map(|partition| (partition.clone(), response.error_code, Size::default())).collect();
-        }
-        let topics = response.results.into_iter().flat_map(|directory| directory.topics);
-        let results = topics.flat_map(|topic| {
-            let name = TopicName::from(topic.name.as_str());
-            let current = topic.partitions.into_iter().filter(|partition| !partition.is_future_key);
-            current.map(move |it| (TopicPartition::new(name.clone(), it.partition_index), 0, size(&it)))
-        });
-        results.collect()
-    };
-    Ok(leaders::call_leaders(cluster, partitions, request, results).await?)
+    let replicas = log_dirs::of_leaders(cluster, partitions, own_fields::request::<RemoteLog>()).await?;
+    Ok(replicas.into_iter().map(|(partition, replica)| (partition, replica.map(|it| size(&it)))).collect_map())
 }
 
 fn size(partition: &DescribeLogDirsPartition) -> Size {

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use client::admin::Answer;
+use client::admin::log_dirs::LogDirs;
 use client::cluster::Cluster;
 use client::protocol::joined;
-use kafka_protocol::messages::DescribeLogDirsResponse;
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use model::space::{Writer, replicas_needed};
 use model::{ErrorCode, InternalTopic};
@@ -14,7 +15,7 @@ use wire::own_fields::{self, DirectoryShortages, NodeTroubles};
 use super::Obstacle;
 use crate::frame::error::ToolError;
 use crate::frame::report::first_few;
-use crate::queries::configs::{self, Resource};
+use crate::queries::configs::{self, Query, Resource};
 use crate::queries::hidden::HiddenTopics;
 use crate::queries::partition::state::PartitionState;
 
@@ -50,14 +51,12 @@ struct Brokers<'a> {
 }
 
 impl Brokers<'_> {
-    fn note_offline_dirs(&mut self, id: i32, dirs: &DescribeLogDirsResponse) {
-        if dirs.results.iter().all(|dir| dir.error_code == 0) {
-            return;
-        }
-        let online = self.online.entry(id).or_default();
-        for topic in dirs.results.iter().filter(|dir| dir.error_code == 0).flat_map(|dir| &dir.topics) {
-            let current = topic.partitions.iter().filter(|partition| !partition.is_future_key);
-            online.extend(current.map(|partition| (topic.name.to_string(), partition.partition_index)));
+    fn note_offline_dirs(&mut self, dirs: &LogDirs) {
+        let (replicas, gaps) = dirs.replicas().partial();
+        if !gaps.is_empty() {
+            let current = replicas.into_iter().filter(|(_, replica)| !replica.is_future_key);
+            let online = self.online.entry(dirs.broker).or_default();
+            online.extend(current.map(|(topic, replica)| (topic.to_owned(), replica.partition_index)));
         }
     }
 
@@ -67,8 +66,8 @@ impl Brokers<'_> {
         self.responding.contains(&id) && self.online.get(&id).is_none_or(is_online)
     }
 
-    fn note_full_disks(&mut self, id: i32, dirs: &DescribeLogDirsResponse) {
-        for dir in &dirs.results {
+    fn note_full_disks(&mut self, id: i32, dirs: &LogDirs) {
+        for dir in &dirs.response.results {
             let shortages = own_fields::get(&dir.unknown_tagged_fields).map(DirectoryShortages::into_shortages);
             let Some(shortage) = shortages.as_ref().and_then(|it| it.of(None)) else { continue };
             for topic in dir.topics.iter().filter(|it| !shortage.admits(Writer::Client, &it.name.as_str().into())) {
@@ -112,9 +111,9 @@ pub async fn obstacles(
             Err(_) => continue,
         };
         brokers.responding.insert(id);
-        troubles.insert(id, own_fields::get::<NodeTroubles>(&dirs.unknown_tagged_fields).unwrap_or_default());
+        troubles.insert(id, own_fields::get::<NodeTroubles>(&dirs.response.unknown_tagged_fields).unwrap_or_default());
         brokers.note_full_disks(id, &dirs);
-        brokers.note_offline_dirs(id, &dirs);
+        brokers.note_offline_dirs(&dirs);
         if stopping.contains(&id) {
             let hidden = HiddenTopics::in_log_dirs(cluster, &[&dirs], states).await?;
             if !hidden.is_empty() {
@@ -127,9 +126,14 @@ pub async fn obstacles(
     topics.retain(|partitions| !ignored.iter().any(|pattern| pattern.is_match(&partitions[0].topic)));
     topics.retain(|partitions| partitions.iter().flat_map(|it| &it.replicas).any(|id| stopping.contains(id)));
     let resources = Vec::from_iter(topics.iter().map(|partitions| Resource::topic(&partitions[0].topic)));
-    let described = configs::describe_visible(cluster, &resources, Some(&[MIN_ISR])).await?;
+    let described = configs::describe_each(cluster, &resources, &Query::of(&[MIN_ISR])).await?;
     for (partitions, described) in topics.into_iter().zip(described) {
-        let min_isr = configs::values(described).get(MIN_ISR).and_then(|value| value.parse().ok());
+        let min_isr = match described {
+            Answer::Known(entries) => configs::values(entries).get(MIN_ISR).and_then(|value| value.parse().ok()),
+            Answer::Absent => continue,
+            Answer::Hidden(_) => None,
+            Answer::Unreachable(error) => return Err(error.into()),
+        };
         let mut by_harm = BTreeMap::<Harm, Vec<i32>>::new();
         for partition in partitions {
             if let Some(harm) = harm(partition, min_isr, &brokers) {
@@ -199,7 +203,7 @@ async fn obstacle(cluster: &mut Cluster, all: &[PartitionState], harm: Harm, har
 #[cfg(test)]
 mod tests {
     use kafka_protocol::messages::describe_log_dirs_response::{
-        DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
+        DescribeLogDirsPartition, DescribeLogDirsResponse, DescribeLogDirsResult, DescribeLogDirsTopic,
     };
 
     use super::*;
@@ -218,7 +222,10 @@ mod tests {
             let topic = DescribeLogDirsTopic::default().with_partitions(vec![partition]);
             let offline = DescribeLogDirsResult::default().with_error_code(ErrorCode::KafkaStorageError.code());
             let dirs = vec![offline, DescribeLogDirsResult::default().with_topics(vec![topic])];
-            brokers.note_offline_dirs(id, &DescribeLogDirsResponse::default().with_results(dirs));
+            brokers.note_offline_dirs(&LogDirs {
+                broker: id,
+                response: DescribeLogDirsResponse::default().with_results(dirs),
+            });
         }
         for (replicas, isr, min_isr, expected) in [
             (&[1, 2, 3][..], &[1, 2, 3][..], Some(2), None),

@@ -11,7 +11,7 @@ use model::{ErrorCode, InternalTopic, TopicPartition};
 
 use crate::frame::error::ToolError;
 use crate::frame::report::counted;
-use crate::queries::configs::{self, Resource};
+use crate::queries::configs::{self, Query, Resource};
 use crate::queries::problem::{Problem, Severity, topic_problem};
 
 const OFFSETS_REPLICAS: &str = "offsets.topic.replication.factor";
@@ -55,7 +55,8 @@ pub async fn offsets_topic(
     let brokers = Vec::from_iter(reachable.iter().copied().map(Resource::broker));
     // If the user may not read the brokers' settings, report no problem. If the topic cannot be created, the brokers
     // report that themselves once a consumer has tried to use a group.
-    let settings = configs::describe_each(cluster, &brokers, Some(&[OFFSETS_REPLICAS])).await?.into_iter().flatten();
+    let described = configs::describe_each(cluster, &brokers, &Query::of(&[OFFSETS_REPLICAS])).await?;
+    let settings = described.into_iter().filter_map(|answer| configs::required(answer).ok());
     let needed = settings.filter_map(|entries| configs::values(entries).get(OFFSETS_REPLICAS)?.parse::<usize>().ok());
     let Some(needed) = needed.min().filter(|needed| *needed > running) else { return Ok(None) };
     let verb = if running == 1 { "is" } else { "are" };

@@ -44,8 +44,8 @@ pub async fn unused(cluster: &mut Cluster, topics: &[Topic<'_>]) -> Option<Probl
 /// Returns those of the topics `names` that have the throttle of a move, or `None` if that cannot be read.
 async fn still_throttled(cluster: &mut Cluster, names: Vec<String>) -> Option<Vec<String>> {
     let resources: Vec<Resource> = names.iter().map(|name| Resource::topic(name)).collect();
-    let described = configs::describe_visible(cluster, &resources, Some(&throttle::REPLICAS)).await.ok()?;
-    let topics = names.into_iter().zip(described.into_iter().map(configs::values));
+    let described = configs::of_topics(cluster, "the throttles", &resources, Some(&throttle::REPLICAS)).await.ok()?;
+    let topics = names.into_iter().zip(described).filter_map(|(name, lists)| Some((name, configs::values(lists?))));
     Some(topics.filter(|(_, lists)| throttle::is_marked(lists)).map(|(name, _)| name).collect())
 }
 
