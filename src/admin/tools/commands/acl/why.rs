@@ -1,10 +1,14 @@
-//! `ottla acl why`: the decision of the authorizer, with its reason.
+//! `ottla acl why`: the brokers' decision on an operation, with its reason.
+//!
+//! The authorizer decides on one right at a time, but an operation may need a second right, or may be allowed through
+//! another one. [`Subject::decide`] has these cases, which are those of Kafka's request handlers.
 
+use client::admin::acls::ANY;
 use client::cluster::Cluster;
 use metadata::records::AccessControlEntryRecord;
 use metadata::{Acls, Image, Record};
 use model::KafkaPrincipal;
-use model::acl::{Acl, AclFilter, AclOperation, AclPermissionType, CLUSTER, PatternType, ResourceType, WILDCARD};
+use model::acl::{Acl, AclFilter, AclOperation, CLUSTER, PatternType, ResourceType, WILDCARD};
 use security::{Authorizer, Client, Rule};
 use serde::Serialize;
 use sorting::Collect as _;
@@ -12,7 +16,7 @@ use sorting::Collect as _;
 use super::arguments;
 use crate::frame::error::ToolError;
 use crate::frame::report::Report;
-use crate::queries::acl::{ListedAcl, describe, read};
+use crate::queries::acl::{ListedAcl, describe, read_all};
 
 /// The arguments of `ottla acl why`.
 #[derive(Debug, clap::Args)]
@@ -62,7 +66,7 @@ fn resource(text: &str) -> Result<(ResourceType, String), String> {
 pub struct Decision {
     is_allowed: bool,
     reason: String,
-    /// The ACL that decides the outcome; null for a super user, or if no ACL matches.
+    /// The ACL that decides the outcome; null for a super user, or if no single ACL decides.
     acl: Option<ListedAcl>,
 }
 
@@ -72,38 +76,120 @@ pub async fn why(cluster: &mut Cluster, args: &WhyArgs) -> Result<Report, ToolEr
         let (kind, operation) = (resource_type.name(), args.operation.name());
         return Err(ToolError::Usage(format!("{kind} has no operation {operation}")));
     }
-    let filter = AclFilter {
-        resource_type: *resource_type,
-        resource_name: Some(name.clone()),
-        pattern_type: PatternType::Match,
-        principal: None,
-        host: None,
-        operation: AclOperation::Any,
-        permission_type: AclPermissionType::Any,
-    };
-    let acls = read(cluster, &filter).await?;
-    let allow_everyone = args.allow_everyone_if_no_acl_found.to_string();
-    let authorizer = Authorizer::new(args.super_users.as_deref(), Some(&allow_everyone)).map_err(ToolError::Usage)?;
+    let acls = read_all(cluster, &filters(args.operation, (*resource_type, name))).await?;
     let groups = args.member_of.iter().map(|name| name.strip_prefix("Group:").unwrap_or(name).to_owned()).collect_set();
     let client = Client::new(&KafkaPrincipal::parse(&args.principal), args.host.clone()).in_groups(&groups.into());
-    let rule = authorizer.authorize(&image(&acls), &client, args.operation, (*resource_type, name));
-    let mut reason = reason(&rule, &args.principal);
+    let image = image(&acls);
+    let with_setting = |allows_everyone: bool| {
+        let authorizer = Authorizer::new(args.super_users.as_deref(), Some(&allows_everyone.to_string()));
+        authorizer.map(|authorizer| Subject { authorizer, acls: &image, client: &client }).map_err(ToolError::Usage)
+    };
+    let subject = with_setting(args.allow_everyone_if_no_acl_found)?;
+    let mut decision = subject.decide(args.operation, (*resource_type, name));
     // Whoever gives the super users is taken to know the brokers' settings.
-    if rule == (Rule::Default { is_allowed: false }) && args.super_users.is_none() {
-        let or_setting = if acls.is_empty() { ", or the brokers have allow.everyone.if.no.acl.found=true" } else { "" };
-        reason += &format!(" (unless {} is one of the brokers' super.users{or_setting})", args.principal);
+    if !decision.is_allowed && args.super_users.is_none() {
+        let depends_on_setting = with_setting(true)?.decide(args.operation, (*resource_type, name)).is_allowed;
+        let or_setting =
+            if depends_on_setting { ", or the brokers have allow.everyone.if.no.acl.found=true" } else { "" };
+        if decision.acl.is_none() || depends_on_setting {
+            decision.reason += &format!(" (unless {} is one of the brokers' super.users{or_setting})", args.principal);
+        }
     }
     let of_groups = acls.iter().map(|acl| acl.principal.as_str()).filter(|it| it.starts_with("Group:")).collect_set();
-    if args.member_of.is_empty() && !of_groups.is_empty() && rule != Rule::SuperUser {
-        reason += &format!("; there are ACLs for {} too: see --member-of", Vec::from_iter(of_groups).join(", "));
+    let is_super_user = subject.rule(args.operation, (*resource_type, name)) == Rule::SuperUser;
+    if args.member_of.is_empty() && !of_groups.is_empty() && !is_super_user {
+        let groups = Vec::from_iter(of_groups).join(", ");
+        decision.reason += &format!("; there are ACLs for {groups} too: see --member-of");
     }
-    let acl = match &rule {
-        Rule::Acl(acl) => Some(ListedAcl::from(&**acl)),
-        _ => None,
-    };
-    let decision = Decision { is_allowed: rule.is_allowed(), reason, acl };
     let word = if decision.is_allowed { "allowed" } else { "denied" };
     Ok(Report::new(format!("{word}: {}", crate::frame::printable::printable(&decision.reason)), &decision))
+}
+
+/// Returns the filters for all ACLs that can affect the decision.
+fn filters(operation: AclOperation, (resource_type, name): Resource<'_>) -> Vec<AclFilter> {
+    let resource_name = Some(name.to_owned());
+    let mut filters = vec![AclFilter { resource_type, resource_name, pattern_type: PatternType::Match, ..ANY }];
+    match (resource_type, operation) {
+        (ResourceType::Topic, AclOperation::Create | AclOperation::Delete) => {
+            filters.push(AclFilter { resource_type: ResourceType::Cluster, ..ANY });
+        }
+        (ResourceType::Cluster, AclOperation::IdempotentWrite) => {
+            filters.push(AclFilter { resource_type: ResourceType::Topic, ..ANY });
+        }
+        _ => {}
+    }
+    filters
+}
+
+/// The type and the name of a resource.
+type Resource<'a> = (ResourceType, &'a str);
+
+/// A client, with the settings and the ACLs that apply to it.
+struct Subject<'a> {
+    authorizer: Authorizer,
+    acls: &'a Acls,
+    client: &'a Client,
+}
+
+impl Subject<'_> {
+    fn rule(&self, operation: AclOperation, resource: Resource<'_>) -> Rule {
+        self.authorizer.authorize(self.acls, self.client, operation, resource)
+    }
+
+    /// Decides whether the client can carry out an operation.
+    fn decide(&self, operation: AclOperation, resource: Resource<'_>) -> Decision {
+        use AclOperation::{Create, CreateTokens, Delete, Describe, DescribeTokens};
+        use AclOperation::{IdempotentWrite, Read, TwoPhaseCommit, Write};
+        use ResourceType::{Cluster, DelegationToken, Group, Topic, TransactionalId, User};
+        // A client looks up the leader of a topic, and the coordinator of a group or transaction, with Describe. The
+        // operations below imply that right, but an ACL can still deny it.
+        let also_needed: &[AclOperation] = match (resource.0, operation) {
+            (Topic, Read | Write | Delete) | (Group, Read | Delete) | (TransactionalId, Write) => &[Describe],
+            (TransactionalId, TwoPhaseCommit) => &[Write, Describe],
+            _ => &[],
+        };
+        let mut decision = self.decision(&self.rule(operation, resource), "");
+        for needed in also_needed {
+            let rule = self.rule(*needed, resource);
+            if decision.is_allowed && !rule.is_allowed() {
+                decision = self.decision(&rule, &format!("{} also needs {}: ", operation.name(), needed.name()));
+            }
+        }
+        if decision.is_allowed {
+            return decision;
+        }
+        let allowed = |reason: &str| Decision { is_allowed: true, reason: reason.to_owned(), acl: None };
+        match (resource.0, operation) {
+            // The controller asks about the cluster first. If that is allowed, it ignores even a denial on the topic.
+            (Topic, Create | Delete) => {
+                let rule = self.rule(operation, (Cluster, CLUSTER));
+                let verb = if operation == Create { "creates any topic" } else { "deletes any topic, but trims none" };
+                let remark = format!("{} on the cluster {verb}: ", operation.name());
+                if rule.is_allowed() { self.decision(&rule, &remark) } else { decision }
+            }
+            (Cluster, IdempotentWrite) if self.authorizer.authorize_any(self.acls, self.client, Write, Topic) => {
+                allowed("WRITE on any topic is enough, from Apache Kafka 2.8 on")
+            }
+            (User, CreateTokens | DescribeTokens) if resource.1 == self.client.principal() => {
+                allowed("a principal needs no ACL for its own tokens")
+            }
+            (DelegationToken, Describe) => {
+                decision.reason += ", but its owner, its requester and its renewers may describe a token, and so may                                     whoever has DESCRIBE_TOKENS on its owner";
+                decision
+            }
+            _ => decision,
+        }
+    }
+
+    /// Returns the decision of one rule. Its reason begins with `remark`.
+    fn decision(&self, rule: &Rule, remark: &str) -> Decision {
+        let acl = match rule {
+            Rule::Acl(acl) => Some(ListedAcl::from(&**acl)),
+            _ => None,
+        };
+        let reason = format!("{remark}{}", reason(rule, self.client.principal()));
+        Decision { is_allowed: rule.is_allowed(), reason, acl }
+    }
 }
 
 /// Returns the ACLs in the form that the authorizer reads.
@@ -129,6 +215,8 @@ fn reason(rule: &Rule, principal: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use model::acl::AclPermissionType;
+
     use super::*;
 
     #[test]
@@ -153,6 +241,14 @@ mod tests {
         };
         assert_eq!(explain(AclOperation::Write), "by the ACL DENY User:alice WRITE on TOPIC ord (PREFIXED)");
         assert_eq!(explain(AclOperation::Read), "by the ACL ALLOW User:alice ALL on TOPIC orders (LITERAL)");
+    }
+
+    #[test]
+    fn a_principal_needs_no_acl_for_its_own_tokens() {
+        let client = Client::new(&KafkaPrincipal::user("alice"), WILDCARD.to_owned());
+        let subject = Subject { authorizer: Authorizer::default(), acls: &image(&[]), client: &client };
+        assert!(subject.decide(AclOperation::CreateTokens, (ResourceType::User, "User:alice")).is_allowed);
+        assert!(!subject.decide(AclOperation::CreateTokens, (ResourceType::User, "User:bob")).is_allowed);
     }
 
     #[test]
