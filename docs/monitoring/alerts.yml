@@ -238,7 +238,7 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook: docs/monitoring/runbooks.md#groupisbehind
-          summary: "{{ $labels.consumergroup }} is {{ $value | humanizeDuration }} behind on {{ $labels.topic }}"
+          summary: "{{ $labels.consumergroup }} is at least {{ $value | humanizeDuration }} behind on {{ $labels.topic }}"
       - alert: ConsumerIsStuck
         expr: ottla_consumergroup_warning{kind="stalled"} > 0
         labels: {severity: warning}
@@ -247,6 +247,12 @@ groups:
           summary: >-
             {{ $labels.consumergroup }} does not move from offset {{ $labels.offset }} of
             {{ $labels.topic }}-{{ $labels.partition }}, on {{ $labels.host }}
+      - alert: PartitionHasNoConsumer
+        expr: max by (cluster, namespace, consumergroup, topic) (ottla_consumergroup_warning{kind="unowned"}) > 0
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/monitoring/runbooks.md#partitionhasnoconsumer
+          summary: "{{ $labels.consumergroup }} does not read all partitions of {{ $labels.topic }}"
       - alert: GroupKeepsRebalancing
         expr: ottla_consumergroup_warning{kind=~"rebalancing|poll_timeout"} > 0
         labels: {severity: warning}

@@ -45,6 +45,7 @@ mod settings;
 pub mod share;
 mod state;
 pub mod streams;
+mod subscription;
 #[cfg(test)]
 mod tests;
 mod timers;
@@ -72,6 +73,7 @@ pub use request::*;
 pub use response::*;
 pub use settings::{ConsumerSettings, MigrationPolicy, Settings};
 pub use state::{Group, State};
+pub use subscription::Subscription;
 use timers::{Timer, Timers};
 use twox_hash::XxHash3_64;
 pub use used_topics::{FindUsedTopics, UsedTopics};

@@ -7,7 +7,7 @@ use crate::modern::{GroupMember, Membership};
 use crate::offsets::ByTopic;
 use crate::protocol::ConsumerProtocolAssignment;
 use crate::streams::tasks::{Role, TaskId};
-use crate::{CommittedOffset, Group, GroupId, Groups, Map, State};
+use crate::{CommittedOffset, Group, GroupId, Groups, Map, State, Subscription};
 
 /// Asks whether a group exists, and how many groups its coordinator has.
 #[derive(Clone, Debug, PartialEq)]
@@ -64,6 +64,8 @@ pub struct ObservedGroup {
     pub rebalance_timeout_ms: Option<i32>,
     /// The committed offsets. If the group has members, only the topics that they subscribe to are included.
     pub offsets: Vec<(TopicName, Map<PartitionIndex, CommittedOffset>)>,
+    /// The partitions that the group should read; `None` if that is unknown, as for consumers that assign their own.
+    pub subscription: Option<Box<Subscription>>,
     /// True if an open transaction contains offsets of the group.
     pub has_pending_offsets: bool,
     /// The recent events, oldest first.
@@ -158,6 +160,7 @@ impl Groups {
         let has_pending_offsets = state.offsets.has_open(id);
         let mut observed = ObservedGroup { id: id.clone(), has_pending_offsets, events, ..ObservedGroup::default() };
         observed.coordinated_since = self.loaded_at;
+        observed.subscription = self.subscription(state, id, group).map(Box::new);
         match (self.classic_group(id), group) {
             (Some(classic), _) => {
                 observed.epoch = classic.generation;

@@ -1,6 +1,7 @@
 //! Tests of the group coordinator. The module `golden` compares the encoded records with Kafka's. Most other tests
 //! check transcripts of requests, records and responses.
 
+mod coverage;
 mod expire;
 mod golden;
 mod history;

@@ -3,9 +3,11 @@
 //! In each round, the broker observes its groups and sends the [`Watch::questions`] to the partition leaders. It then
 //! passes the observations and the answers to [`Watch::update`]. A partition whose leader gives no answer raises no
 //! warning. `offsets.rs` checks the progress of a group, `rhythm.rs` learns how often it commits, and `rebalances.rs`
-//! checks its members. `time_lag.rs` estimates how far each group is behind in time, from the histories of `arrivals.rs`.
+//! checks its members. `coverage.rs` finds the partitions that no member reads. `time_lag.rs` estimates how far each
+//! group is behind in time, from the histories of `arrivals.rs`.
 
 mod arrivals;
+mod coverage;
 mod offsets;
 mod rebalances;
 mod rhythm;
@@ -33,6 +35,7 @@ pub struct Watch {
 #[derive(Debug, Default)]
 struct Watched {
     progress: offsets::Progress,
+    coverage: coverage::Coverage,
     rebalances: rebalances::Rebalances,
     usage: usage::Usage,
 }
@@ -42,10 +45,17 @@ struct Watched {
 pub struct Question {
     /// The partition.
     pub at: TopicPartition,
-    /// The first offset that a group may have to read.
+    /// The first offset that a group may have to read; -1 to ask only where the log starts and ends.
     pub offset: Offset,
     /// True if the leader should search for the next record.
     pub searches: bool,
+}
+
+impl Question {
+    /// Asks only where the log of a partition starts and ends.
+    pub fn for_bounds(at: TopicPartition) -> Self {
+        Self { at, offset: Offset::NONE, searches: false }
+    }
 }
 
 /// The observations and answers of one round.
@@ -86,6 +96,8 @@ pub enum Kind {
     /// The group's members have records to read, but commit no progress. The finding lasts until the next commit, even
     /// if the members leave.
     Stalled,
+    /// The members subscribe to a topic, but none of them has a partition of it that has unread records.
+    Unowned,
     /// The group keeps rebalancing.
     Rebalancing,
     /// A member has exceeded `max.poll.interval.ms`.
@@ -102,7 +114,7 @@ pub struct Finding {
     /// The description of the problem. It continues a sentence whose subject is the group, for example "keeps
     /// rebalancing".
     pub message: String,
-    /// The worst partition, with its committed offset.
+    /// The worst partition, with its committed offset, or else its first offset.
     pub position: Option<(TopicPartition, Offset)>,
     /// The member, if the finding is about one.
     pub client: Option<Client>,
@@ -117,6 +129,7 @@ impl Kind {
             Self::Lost => "lost",
             Self::Retention => "retention",
             Self::Stalled => "stalled",
+            Self::Unowned => "unowned",
             Self::Rebalancing => "rebalancing",
             Self::PollTimeout => "poll_timeout",
         }
@@ -131,6 +144,11 @@ impl Kind {
                 "see the consumer's log; if it is meant to commit this rarely, raise ottla.group.stall.ms; if it \
                  cannot process a record, stop the members and skip that record with `ottla group seek`"
             }
+            Self::Unowned => {
+                "restart its consumers, which may not have noticed that the partition was added; with \
+                 auto.offset.reset=latest they skip its records, unless you give it an offset while they are stopped, \
+                 with `ottla group seek`"
+            }
             Self::Rebalancing => {
                 "see `ottla group describe --events`; a slow consumer needs a higher max.poll.interval.ms or fewer records in each poll"
             }
@@ -143,9 +161,13 @@ impl Watch {
     /// Returns the questions to send to the partition leaders for these groups.
     pub fn questions(&self, groups: &[ObservedGroup]) -> BTreeSet<Question> {
         let unknown = Watched::default();
+        let over_budget = coverage::over_budget(groups);
         let mut questions = BTreeSet::new();
         for group in groups {
             questions.extend(self.groups.get(&group.id).unwrap_or(&unknown).progress.questions(group));
+            if !over_budget.contains(&group.id) {
+                questions.extend(coverage::questions(group));
+            }
         }
         questions
     }
@@ -154,6 +176,7 @@ impl Watch {
     pub fn update(&mut self, round: &Round<'_>) -> Outcome {
         let elapsed_ms = self.last_round.replace(round.uptime).map_or(0, |last| round.uptime.ms_since(last));
         let afterwards = round.groups_afterwards.iter().map(|group| (&group.id, group)).collect_map();
+        let over_budget = coverage::over_budget(round.groups);
         let mut known = std::mem::take(&mut self.groups);
         let mut findings = Vec::new();
         for group in round.groups {
@@ -165,6 +188,14 @@ impl Watch {
                 elapsed_ms,
                 &mut self.time_lags,
             );
+            if over_budget.contains(&group.id) {
+                watched.coverage = coverage::Coverage::default();
+                group.offsets.iter().for_each(|(topic, _)| self.time_lags.mark_incomplete(topic));
+            } else {
+                findings.extend(watched.coverage.update(group, &watched.progress, round));
+                coverage::mark_unknown_lags(group, round, &mut self.time_lags);
+            }
+            self.time_lags.finish_group(&group.id);
             let has_worked = watched.usage.update(group, round.uptime);
             let is_abandoned = watched.usage.looks_abandoned(round.uptime, round.stall_ms)
                 && !watched.progress.is_stalled(round.stall_ms);

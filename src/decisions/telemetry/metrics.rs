@@ -423,11 +423,13 @@ metrics! {
     Gauge GROUP_LAG "kafka_consumergroup_lag" "Distance from the committed offset to the end of the partition.";
     Gauge GROUP_LAG_SUM "kafka_consumergroup_lag_sum" "Sum of the group's lag in a topic.";
     Gauge GROUP_LAG_SECONDS "ottla_consumergroup_lag_seconds"
-        "How long the group's oldest unread record in a topic has waited. An estimate; too low after a change of coordinator.";
+        "How long the group's oldest unread record in a topic has waited, as its coordinator estimates it.";
+    Gauge GROUP_LAG_IS_LOWER_BOUND "ottla_consumergroup_lag_seconds_is_lower_bound"
+        "1 if the real lag in seconds may be higher, as after a change of coordinator, or if a partition's lag is unknown.";
     Gauge GROUPS_OMITTED "ottla_consumergroups_omitted"
         "Groups whose offsets and lag are not reported, because the metrics page would be too large.";
     Gauge GROUP_WARNING "ottla_consumergroup_warning"
-        "1 for a group that needs attention. The kind is stalled, rebalancing, poll_timeout, retention or lost.";
+        "1 for a group that needs attention. The kind is stalled, unowned, rebalancing, poll_timeout, retention or lost.";
     Counter CREATED "ottla_created_total" "New producer ids, groups, topics and connections of all clients, by kind.";
     Gauge CREATED_BY_CLIENT "ottla_created_by_client"
         "What the ten busiest clients of each kind have created in the last ten minutes, by principal and client id.";

@@ -112,7 +112,7 @@ impl GroupWatch {
         let mut questions = BTreeSet::new();
         for pending in self.groups.send_to_all(&OverduePartitions) {
             if let Ok(Ok(partitions)) = host::task::timeout(TIMEOUT, coordinator_result(pending)).await {
-                questions.extend(partitions.into_iter().map(|at| Question { at, offset: Offset(-1), searches: false }));
+                questions.extend(partitions.into_iter().map(Question::for_bounds));
             }
         }
         let answers = self.ask(questions).await;
@@ -166,7 +166,8 @@ impl GroupWatch {
         }
         let questions = host::task::cpu_bound(async { watch.questions(&groups) }).await;
         let answers = self.ask(questions).await;
-        let may_have_lost = answers.iter().any(|(question, answer)| question.offset < answer.start);
+        let may_have_lost =
+            answers.iter().any(|(question, answer)| (Offset(0)..answer.start).contains(&question.offset));
         let afterwards = if may_have_lost { self.observe(Timestamp(i64::MAX)).await } else { Vec::new() };
         let round = Round {
             groups: &groups,
@@ -244,6 +245,7 @@ impl GroupWatch {
         for mut finding in listed {
             if let Some((at, _)) = &finding.position
                 && !finding.is_abandoned
+                && finding.kind != Kind::Unowned
             {
                 let owner = self.groups.send(&finding.group, FindOwner(finding.group.clone(), at.clone()));
                 finding.client = coordinator_result(owner).await.ok().flatten();

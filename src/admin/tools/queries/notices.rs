@@ -15,13 +15,13 @@ use crate::queries::problem::{Problem, Severity, problem};
 pub struct GroupWarning {
     /// The group.
     pub group: String,
-    /// `stalled`, `rebalancing`, `poll_timeout`, `retention` or `lost`. Later releases may add kinds.
+    /// `stalled`, `unowned`, `rebalancing`, `poll_timeout`, `retention` or `lost`. Later releases may add kinds.
     pub kind: String,
     /// The topic of the most affected partition; null if the warning is about a member.
     pub topic: Option<String>,
     /// The number of the most affected partition.
     pub partition: Option<i32>,
-    /// The group's committed offset in that partition.
+    /// The group's committed offset in that partition, or else the partition's first offset.
     pub offset: Option<i64>,
     /// The `client.id` of the member; null if there is none.
     pub client_id: Option<String>,

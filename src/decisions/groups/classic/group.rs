@@ -1,6 +1,7 @@
 //! The soft (in-memory) state of a classic group: its members, and how they are added and removed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use indexmap::IndexMap;
 use model::{ErrorCode, Timestamp, TopicName};
@@ -61,7 +62,7 @@ pub(crate) struct ClassicGroup {
     /// The number of members that support each protocol.
     pub(super) supported_protocols: BTreeMap<String, usize>,
     /// The subscribed topics, if the protocol type is `consumer`; `None` if unknown or undecodable.
-    pub(crate) subscribed: Option<BTreeSet<TopicName>>,
+    pub(crate) subscribed: Option<Arc<BTreeSet<TopicName>>>,
     /// True if a member has joined during the current initial rebalance delay.
     pub(super) new_member_added: bool,
     /// The length of the current initial rebalance delay, and how much more time extensions may add to it, both in

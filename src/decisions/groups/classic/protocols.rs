@@ -1,6 +1,7 @@
 //! Protocol selection and subscribed topics of a classic group.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use model::TopicName;
 use sorting::Collect as _;
@@ -61,19 +62,19 @@ impl ClassicGroup {
 
     /// Returns the topics that the members subscribe to (`ClassicGroup.computeSubscribedTopics`). Returns `None` if the
     /// protocol type is not `consumer`, the members have no selected protocol yet, or a subscription cannot be decoded.
-    pub(super) fn subscribed_topics(&self) -> Option<BTreeSet<TopicName>> {
+    pub(super) fn subscribed_topics(&self) -> Option<Arc<BTreeSet<TopicName>>> {
         if !self.is_consumer_type() {
             return None;
         }
         if self.members.is_empty() {
-            return Some(BTreeSet::new());
+            return Some(Arc::default());
         }
         let protocol = Some(self.protocol.as_deref()?);
         let mut topics = BTreeSet::new();
         for member in self.members.values() {
             topics.extend(ConsumerProtocolSubscription::topics_of(&member.metadata(protocol))?);
         }
-        Some(topics)
+        Some(Arc::new(topics))
     }
 
     /// Returns the topics that a member subscribes to; `None` if the protocol type is not `consumer` or the

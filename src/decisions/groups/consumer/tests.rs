@@ -313,3 +313,20 @@ fn a_heartbeat_with_a_long_regex_is_too_heavy_for_a_network_thread() {
     let request = Request::ConsumerGroupHeartbeat(Box::new(heartbeat));
     assert!(kit.shard.machine().is_heavy(kit.shard.latest(), &Event::Request { to: Token(1), request }));
 }
+
+#[test]
+fn an_added_partition_has_no_owner_until_the_next_heartbeat() {
+    let unowned = |kit: &Kit| {
+        let observed = kit.shard.machine().observe(kit.shard.latest(), Timestamp(0)).remove(0);
+        observed.subscription.unwrap().unowned().unwrap()
+    };
+    let mut kit = Kit::new();
+    let joined = kit.beat(join("m1", &["b"])).unwrap();
+    let grown = Topic { id: Uuid::from_bytes([2; 16]), racks: vec![vec![]; 3].into() };
+    Arc::make_mut(&mut kit.cluster).insert("b".into(), grown);
+    kit.event(Event::ClusterView(kit.cluster.clone()));
+    assert_eq!(unowned(&kit), [model::TopicPartition::new("b", 2)]);
+    kit.now += 2_000;
+    kit.beat(beat("m1", joined.epoch, None)).unwrap();
+    assert_eq!(unowned(&kit), []);
+}

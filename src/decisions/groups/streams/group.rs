@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use model::{Timestamp, TopicName};
+use model::{PartitionIndex, Timestamp, TopicName};
 
 use super::member::Member;
 use super::records;
@@ -73,6 +73,13 @@ impl StreamsGroup {
     /// Returns the topics that the topology reads.
     pub(crate) fn source_topics(&self) -> impl Iterator<Item = &TopicName> {
         self.readers.keys()
+    }
+
+    /// Returns true if a member runs the task that reads this partition.
+    pub(crate) fn is_owned(&self, topic: &str, partition: PartitionIndex) -> bool {
+        let Some(subtopology) = self.reader_of(topic) else { return false };
+        let holders = self.holders.get(&TaskId { subtopology: subtopology.clone(), partition });
+        holders.into_iter().flatten().any(|(role, _)| *role == Role::Active)
     }
 
     /// The number of tasks that members hold, in any role.

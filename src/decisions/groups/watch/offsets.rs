@@ -3,6 +3,9 @@
 //!
 //! Lag alone proves nothing, because most clients never commit past a transaction marker or aborted records. So when a
 //! committed offset does not move, the leader searches for a readable record at or after that offset.
+//!
+//! These checks end at the last stable offset. A consumer with `read_committed` cannot read beyond it, so it is not
+//! stalled while it waits for an open transaction.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +51,7 @@ struct Lagging {
 
 /// The number of a group's partitions that have one kind of finding, and the worst of those findings.
 #[derive(Default)]
-struct Worst {
+pub(super) struct Worst {
     count: usize,
     first: Option<(i64, Finding)>,
 }
@@ -65,6 +68,11 @@ impl Progress {
 
     pub(super) fn has_lag(&self) -> bool {
         self.lagging.values().any(|it| it.skipped_to < it.end)
+    }
+
+    /// Returns true if the leader has found a record that the group has not read.
+    pub(super) fn has_record(&self, at: &TopicPartition) -> bool {
+        self.lagging.get(at).is_some_and(|it| it.has_record)
     }
 
     fn question(&self, at: TopicPartition, committed: Offset) -> Question {
@@ -106,7 +114,7 @@ impl Progress {
         for (at, offset) in committed(group) {
             let before = self.lagging.get(&at).copied();
             let Some(answer) = round.answers.get(&self.question(at.clone(), offset)) else {
-                time_lags.keep(&at);
+                time_lags.add_unanswered(&at);
                 lagging.extend(before.map(|before| (at, before)));
                 continue;
             };
@@ -125,7 +133,7 @@ impl Progress {
             let state = Lagging::after(before, offset, answer, if is_awaited { elapsed_ms } else { 0 });
             let position = Position { committed: offset, skipped_to: state.skipped_to, has_record: state.has_record };
             time_lags.add(&group.id, &at, position, answer, round);
-            let lag = answer.end.0 - state.skipped_to.0;
+            let lag = answer.end_of_records().0 - state.skipped_to.0;
             if state.skipped_to < answer.start {
                 let lost = answer.start.0 - state.skipped_to.0;
                 // Kafka Streams deletes records once their transaction is committed, which is before the marker reaches
@@ -199,14 +207,14 @@ impl Lagging {
 }
 
 impl Worst {
-    fn add(&mut self, weight: i64, finding: Finding) {
+    pub(super) fn add(&mut self, weight: i64, finding: Finding) {
         self.count += 1;
         if self.first.as_ref().is_none_or(|(highest, _)| weight > *highest) {
             self.first = Some((weight, finding));
         }
     }
 
-    fn into_finding(self) -> Option<Finding> {
+    pub(super) fn into_finding(self) -> Option<Finding> {
         let (_, mut finding) = self.first?;
         if self.count > 1 {
             finding.message += &format!(" (one of {} such partitions)", self.count);
@@ -222,7 +230,8 @@ pub(super) fn committed(group: &ObservedGroup) -> impl Iterator<Item = (TopicPar
     all.filter(|(_, offset)| offset.0 >= 0)
 }
 
-fn committed_in(group: &ObservedGroup, at: &TopicPartition) -> Option<Offset> {
+pub(super) fn committed_in(group: &ObservedGroup, at: &TopicPartition) -> Option<Offset> {
     let index = group.offsets.binary_search_by(|(topic, _)| topic.cmp(&at.topic)).ok()?;
-    Some(group.offsets[index].1.get(&at.partition)?.offset)
+    let offset = group.offsets[index].1.get(&at.partition)?.offset;
+    if offset.0 >= 0 { Some(offset) } else { None }
 }

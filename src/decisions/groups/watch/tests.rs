@@ -16,6 +16,10 @@ struct Scene {
     start: i64,
     /// For each offset, whether it is a record.
     log: Vec<bool>,
+    /// The first offset of an open transaction.
+    open_from: Option<i64>,
+    /// False if the leader runs Ottla 0.7.0.
+    tells_high_watermark: bool,
     retention_used: i8,
     /// What the group commits while the leader is asked.
     commits_meanwhile: Option<i64>,
@@ -44,6 +48,8 @@ impl Scene {
             now: Timestamp(1_000_000),
             start: 0,
             log: log.chars().map(|kind| kind == 'r').collect(),
+            open_from: None,
+            tells_high_watermark: true,
             retention_used: 0,
             commits_meanwhile: None,
             time_lags: Vec::new(),
@@ -80,7 +86,7 @@ impl Scene {
     }
 
     fn answer(&self, question: &Question) -> UnreadAnswer {
-        let end = self.log.len() as i64;
+        let end = self.open_from.unwrap_or(self.log.len() as i64);
         let mut answer = UnreadAnswer {
             start: Offset(self.start),
             end: Offset(end),
@@ -88,6 +94,9 @@ impl Scene {
             retention_used: self.retention_used,
             ..UnreadAnswer::default()
         };
+        if self.tells_high_watermark {
+            answer.high_watermark = Offset(self.log.len() as i64);
+        }
         if question.searches && question.offset.0 >= self.start {
             let record = (question.offset.0..end).find(|offset| self.log[*offset as usize]);
             answer.skipped_to = Offset(record.unwrap_or(end));
@@ -390,4 +399,61 @@ fn a_transaction_marker_is_no_lag_in_time() {
     }
     scene.log.push(true);
     assert_eq!(scene.lag_after(3), "20 s");
+}
+
+#[test]
+fn records_behind_an_open_transaction_are_lag_but_no_stall() {
+    for read in ["r", "rm"] {
+        let mut scene = Scene::new(read, 1);
+        scene.rounds(3);
+        scene.open_from = Some(scene.log.len() as i64);
+        scene.log.push(true);
+        assert_eq!(scene.lag_after(7), "60 s", "after {read}");
+        scene.log.extend([true; 3]);
+        assert_eq!(scene.rounds(6), [""; 0], "a consumer cannot read these records");
+        scene.open_from = None;
+        scene.log.push(false);
+        assert_eq!(scene.lag_after(2), "140 s", "the end of the transaction should not begin the count again");
+    }
+}
+
+#[test]
+fn a_last_offset_beyond_an_open_transaction_may_be_a_record() {
+    let mut scene = Scene::new("r", 1);
+    scene.open_from = Some(0);
+    assert_eq!(scene.lag_after(1), "0 s");
+    scene.log.push(true);
+    assert_eq!(scene.lag_after(7), "at least 0 s");
+}
+
+#[test]
+fn a_leader_of_the_previous_release_gives_only_lower_bounds() {
+    let mut scene = Scene::new("r", 1);
+    scene.tells_high_watermark = false;
+    scene.rounds(1);
+    scene.open_from = Some(1);
+    scene.log.push(true);
+    assert_eq!(scene.lag_after(7), "at least 0 s");
+    scene.tells_high_watermark = true;
+    assert_eq!(scene.lag_after(3), "at least 20 s", "the record has waited since before the upgrade");
+    scene.open_from = None;
+    scene.commit(2);
+    scene.log.push(true);
+    assert_eq!(scene.lag_after(3), "20 s");
+}
+
+#[test]
+fn the_lag_of_a_topic_is_a_lower_bound_at_a_new_coordinator_until_the_older_records_are_read() {
+    let mut scene = Scene::new("", 0);
+    scene.rounds(1);
+    scene.log.push(true);
+    assert_eq!(scene.lag_after(10), "90 s");
+    assert!(!scene.time_lags[0].is_lower_bound());
+    scene.watch = Watch::default();
+    assert_eq!(scene.lag_after(3), "at least 20 s");
+    assert!(scene.time_lags[0].is_lower_bound());
+    scene.log.push(true);
+    scene.commit(1);
+    scene.rounds(2);
+    assert!(!scene.time_lags[0].is_lower_bound());
 }

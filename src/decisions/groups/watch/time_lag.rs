@@ -1,19 +1,26 @@
 //! Estimates how long the first unread record of each partition has been waiting for a group.
+//!
+//! A record waits from the time at which the high watermark passes it, even if an open transaction holds it back.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Offset, TopicPartition};
+use model::{Offset, TopicName, TopicPartition};
 use wire::own_fields::{PartitionTimeLag, TopicTimeLag, UnreadAnswer};
 
 use super::Round;
 use super::arrivals::{Age, Arrivals};
 use crate::GroupId;
 
+/// An estimate counts as exact if it is at most this much too low. That is the usual time between two rounds.
+const TOLERANCE_MS: i64 = 10_000;
+
 /// The histories of the partitions that groups read, and the lags of the current round.
 #[derive(Debug, Default)]
 pub(super) struct TimeLags {
     partitions: BTreeMap<TopicPartition, Partition>,
     lags: Vec<TopicTimeLag>,
+    /// The topics in which the current group has a partition whose lag is unknown.
+    incomplete: BTreeSet<TopicName>,
 }
 
 #[derive(Debug, Default)]
@@ -21,6 +28,9 @@ struct Partition {
     arrivals: Arrivals,
     /// True if a group has a committed offset here in the current round.
     is_read: bool,
+    /// The records below this offset may have arrived earlier than `arrivals` says. A leader that runs Ottla 0.7.0
+    /// reports only the last stable offset, and so hides the records behind an open transaction.
+    exact_from: Offset,
 }
 
 /// How far a group has read a partition.
@@ -34,8 +44,14 @@ pub(super) struct Position {
 }
 
 impl TimeLags {
-    /// Keeps the history of a partition whose leader has not answered.
-    pub(super) fn keep(&mut self, at: &TopicPartition) {
+    /// Notes that the lag of the current group is unknown in some partition of a topic.
+    pub(super) fn mark_incomplete(&mut self, topic: &TopicName) {
+        self.incomplete.insert(topic.clone());
+    }
+
+    /// Adds a partition whose leader has not answered. Its history is kept.
+    pub(super) fn add_unanswered(&mut self, at: &TopicPartition) {
+        self.mark_incomplete(&at.topic);
         if let Some(partition) = self.partitions.get_mut(at) {
             partition.is_read = true;
         }
@@ -52,16 +68,26 @@ impl TimeLags {
     ) {
         let partition = self.partitions.entry(at.clone()).or_default();
         partition.is_read = true;
-        partition.arrivals.note(round.uptime, answer.end);
+        let end = answer.end_of_records();
+        partition.arrivals.note(round.uptime, end);
+        partition.exact_from = match answer.high_watermark {
+            Offset::NONE => Offset(i64::MAX),
+            _ => partition.exact_from.min(end),
+        };
         let age_of = |offset: Offset| {
-            if offset >= answer.end { Age::default() } else { partition.arrivals.age(offset, round.uptime) }
+            if offset >= end { Age::default() } else { partition.arrivals.age(offset, round.uptime) }
         };
         let first = position.skipped_to.max(answer.start);
         let mut age = age_of(first);
-        if !position.has_record {
+        age.is_lower_bound |= first < partition.exact_from;
+        // An open transaction begins at the last stable offset, so that offset is never a marker.
+        if !position.has_record && first != answer.end {
             // A consumer of transactions usually stops in front of a marker, which may be hours old when the next
             // record arrives. So count from the offset after it, until the leader has searched.
-            age.ms = age_of(first.plus(1)).ms;
+            let next_ms = age_of(first.plus(1)).ms;
+            // The leader does not search beyond the last stable offset, so there the doubt lasts.
+            age.is_lower_bound |= first > answer.end && age.ms - next_ms > TOLERANCE_MS;
+            age.ms = next_ms;
         }
         let lag = PartitionTimeLag {
             partition: at.partition,
@@ -78,6 +104,14 @@ impl TimeLags {
                 partitions: vec![lag],
                 ..TopicTimeLag::default()
             }),
+        }
+    }
+
+    /// Ends the calls for a group.
+    pub(super) fn finish_group(&mut self, group: &GroupId) {
+        let incomplete = std::mem::take(&mut self.incomplete);
+        for lag in self.lags.iter_mut().rev().take_while(|lag| *lag.group == **group) {
+            lag.lacks_partitions = incomplete.contains(lag.topic.as_str());
         }
     }
 

@@ -64,6 +64,7 @@ fn answer(
         is_known: true,
         start: log.start_offset(),
         end: log.last_stable_offset(),
+        high_watermark: log.high_watermark(),
         skipped_to: position.offset,
         ..UnreadAnswer::default()
     };

@@ -87,12 +87,17 @@ impl Groups {
 
     /// Writes the lag in time of each group and topic, which is that of the partition that is furthest behind.
     pub fn write_time_lags(&self, page: &mut Page, lags: &[TopicTimeLag]) {
+        let is_reported = |name: &String| self.reported.binary_search_by(|group| group.name.cmp(name)).is_ok();
+        let lags = Vec::from_iter(lags.iter().filter(|lag| is_reported(&lag.group)));
         let mut family = page.family(&metrics::GROUP_LAG_SECONDS);
-        for lag in lags {
-            if self.reported.binary_search_by(|group| group.name.cmp(&lag.group)).is_ok() {
-                let ms = lag.partitions.iter().map(|partition| partition.lag_ms).max().unwrap_or_default();
-                family.add(&[("consumergroup", &lag.group), ("topic", &lag.topic)], (ms / 1_000) as f64);
-            }
+        for lag in &lags {
+            let ms = lag.partitions.iter().map(|partition| partition.lag_ms).max().unwrap_or_default();
+            family.add(&[("consumergroup", &lag.group), ("topic", &lag.topic)], (ms / 1_000) as f64);
+        }
+        let mut family = page.family(&metrics::GROUP_LAG_IS_LOWER_BOUND);
+        for lag in &lags {
+            let value = if lag.is_lower_bound() { 1.0 } else { 0.0 };
+            family.add(&[("consumergroup", &lag.group), ("topic", &lag.topic)], value);
         }
     }
 
@@ -147,11 +152,11 @@ impl Group {
     }
 
     /// Returns an upper bound for the size of the group's metrics: one line for the member count, two per partition,
-    /// and three per topic.
+    /// and four per topic.
     fn max_bytes(&self) -> usize {
         // Count the group name twice: escaping may double its length.
         let line = LINE_BYTES + 2 * self.name.len();
-        line + self.topics.iter().map(|topic| (2 * topic.partitions + 3) * (line + topic.name.len())).sum::<usize>()
+        line + self.topics.iter().map(|topic| (2 * topic.partitions + 4) * (line + topic.name.len())).sum::<usize>()
     }
 }
 

@@ -158,6 +158,8 @@ async fn every_metric_is_reported_and_the_traffic_counted() {
         assert!(monotonic() < deadline, "the lag in time should grow");
         host::task::sleep(std::time::Duration::from_millis(200)).await;
     }
+    let is_lower_bound = r#"ottla_consumergroup_lag_seconds_is_lower_bound{consumergroup="billing",topic="orders"}"#;
+    assert_eq!(value(&pages.collect().await, is_lower_bound), 1.0, "the records are older than the history");
     let _worker = share_fetches::reject_a_record(&running).await;
     meet_quotas_and_an_error(&mut client, &pages, &request).await;
     let with_queue = pages.collect().await;

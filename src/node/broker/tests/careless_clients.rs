@@ -5,11 +5,11 @@ use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::{
     ConsumerGroupHeartbeatRequest, DeleteGroupsRequest, DescribeClusterRequest, DescribeLogDirsRequest,
-    DescribeProducersRequest, FindCoordinatorRequest, JoinGroupRequest, ProduceRequest,
+    DescribeProducersRequest, FindCoordinatorRequest, InitProducerIdRequest, JoinGroupRequest, ProduceRequest,
 };
 use model::batch::BatchSettings;
 use model::{ErrorCode, ProducerEpoch, ProducerId, Sequence};
-use wire::own_fields::{self, GroupWarnings, NodeTroubles};
+use wire::own_fields::{self, GroupWarnings, NodeTroubles, TimeLagQuery, TimeLagReport};
 
 use crate::lab::{Lab, SECOND, batch, offset_commit, produce};
 
@@ -68,6 +68,42 @@ fn a_stuck_consumer_is_named_although_another_broker_leads_its_partition() {
     let [stuck] = found.as_slice() else { panic!("{found:?}") };
     assert_eq!([&stuck.group, &stuck.kind, &stuck.topic, &stuck.client_id], ["stuck", "stalled", "t", "test"]);
     assert!(stuck.offset.0 == 1 && !stuck.host.is_empty(), "{stuck:?}");
+}
+
+#[test]
+fn a_record_of_an_open_transaction_is_lag_in_time_but_no_stall() {
+    let lab = Lab::with(&[4], "offsets.topic.num.partitions=1\nottla.group.stall.ms=5000");
+    let id = coordinator(&lab);
+    let leader = id % 3 + 1;
+    lab.create("t", 1, &[leader], &[]);
+    lab.create("__transaction_state", 1, &[1, 2, 3], &[]);
+    assert_eq!([commit(&lab, id, "waits", 0), join(&lab, id, "waits")], [0, 0]);
+    let init = InitProducerIdRequest::default().with_transactional_id(Some(string("x").into()));
+    let init = init.with_transaction_timeout_ms(60_000);
+    lab.within(5 * SECOND, "broker 1 coordinates", || lab.call(1, 4, &init).error_code == 0);
+    let producer = lab.call(1, 4, &init);
+    lab.world.run_for(2 * SECOND);
+    let record = batch(BatchSettings {
+        producer_id: ProducerId(producer.producer_id.0),
+        producer_epoch: ProducerEpoch(producer.producer_epoch),
+        base_sequence: Sequence(0),
+        is_transactional: true,
+        ..BatchSettings::default()
+    });
+    let write = produce("t", [0], -1, &record).with_transactional_id(Some(string("x").into()));
+    assert_eq!(lab.call(leader, 12, &write).responses[0].partition_responses[0].error_code, 0);
+    lab.world.run_for(10 * SECOND);
+
+    let ask = |fields| {
+        let request = DescribeClusterRequest::default().with_unknown_tagged_fields(fields);
+        lab.call(id, 1, &request).unknown_tagged_fields
+    };
+    let query = TimeLagQuery { groups: vec!["waits".to_owned()], ..TimeLagQuery::default() };
+    let report: TimeLagReport = own_fields::get(&ask(own_fields::with(&query))).unwrap();
+    let lag = &report.lags[0];
+    assert!((8_000..12_000).contains(&lag.partitions[0].lag_ms) && !lag.is_lower_bound(), "{lag:?}");
+    let told: GroupWarnings = own_fields::get(&ask(own_fields::request::<GroupWarnings>())).unwrap();
+    assert_eq!(told.warnings, []);
 }
 
 #[test]

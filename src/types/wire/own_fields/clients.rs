@@ -45,6 +45,8 @@ schema! {
         has_record: bool, 0+;
         /// How close the segment with `skipped_to` is to deletion by retention, in percent. At 100 it is deleted.
         retention_used: i8, 0+;
+        /// The high watermark, which is above `end` while a transaction is open; -1 from a broker of Ottla 0.7.0.
+        high_watermark: Offset, 0+, tag 0, default Offset::NONE;
     }
 
     /// Asks a group coordinator how far groups are behind, in time.
@@ -67,6 +69,9 @@ schema! {
         topic: String, 0+;
         /// The partitions that have a committed offset, and whose leaders have answered.
         partitions: Vec<PartitionTimeLag>, 0+;
+        /// True if the group may be behind in a partition that is not listed. Its leader has not answered, or the group
+        /// subscribes to the topic, and the partition has records but no committed offset.
+        lacks_partitions: bool, 0+, tag 0;
     }
 
     /// How far a group was behind in a partition.
@@ -77,7 +82,7 @@ schema! {
         committed: Offset, 0+;
         /// How long the first unread record had been waiting; 0 if there was none.
         lag_ms: i64, 0+;
-        /// True if the record is older than the coordinator's history of the partition.
+        /// True if the record may have waited longer, as when it is older than the coordinator's history.
         is_lower_bound: bool, 0+;
     }
 
@@ -94,7 +99,7 @@ schema! {
     struct GroupWarning {
         /// The group.
         group: String, 0+;
-        /// `stalled`, `rebalancing`, `poll_timeout`, `retention` or `lost`.
+        /// `stalled`, `unowned`, `rebalancing`, `poll_timeout`, `retention` or `lost`.
         kind: String, 0+;
         /// What is wrong, worded as the rest of a sentence whose subject is the group.
         message: String, 0+;
@@ -104,7 +109,7 @@ schema! {
         topic: String, 0+;
         /// The partition.
         partition: PartitionIndex, 0+;
-        /// The committed offset.
+        /// The committed offset, or else the partition's first offset.
         offset: Offset, 0+;
         /// The `client.id` of the member; empty if there is none.
         client_id: String, 0+;
@@ -135,6 +140,20 @@ schema! {
         count: i64, 0+;
         /// True if the count is so high that the broker warns of it (a *storm*).
         is_storm: bool, 0+;
+    }
+}
+
+impl UnreadAnswer {
+    /// Returns the end of all records, including those behind an open transaction if the leader has reported them.
+    pub fn end_of_records(&self) -> Offset {
+        self.end.max(self.high_watermark)
+    }
+}
+
+impl TopicTimeLag {
+    /// Returns true if the group may be further behind in the topic than the highest lag of `partitions` says.
+    pub fn is_lower_bound(&self) -> bool {
+        self.lacks_partitions || self.partitions.iter().any(|partition| partition.is_lower_bound)
     }
 }
 

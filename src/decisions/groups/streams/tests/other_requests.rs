@@ -86,3 +86,12 @@ fn an_empty_group_changes_its_protocol_and_keeps_its_offsets() {
         kit.send(beat("x", -1));
     }
 }
+
+#[test]
+fn an_added_partition_has_no_owner_while_it_has_no_task() {
+    let mut kit = Kit::new();
+    kit.send(join("x"));
+    kit.create(&[("a", 3)]);
+    let observed = kit.call(ObserveGroups(model::Timestamp(0))).unwrap().remove(0);
+    assert_eq!(observed.subscription.unwrap().unowned().unwrap(), [model::TopicPartition::new("a", 2)]);
+}
