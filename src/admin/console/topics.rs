@@ -37,7 +37,9 @@ pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let mut rows = rows(&queries::partition_states(&mut visit.cluster, None).await?);
     let unused = request.parameter("unused").filter(|text| !text.is_empty());
     let unused_ms = unused.map(queries::parse_duration).transpose().map_err(Failure::invalid)?;
-    let usage = queries::topic_usage(&mut visit.cluster, unused_ms).await?;
+    let includes_permanent = request.parameter("permanent") == Some("true");
+    let wanted = unused_ms.map(|for_ms| queries::Unused { for_ms, includes_permanent });
+    let usage = queries::topic_usage(&mut visit.cluster, wanted).await?;
     for row in &mut rows {
         row.usage = usage.topics.get(&row.name).copied().unwrap_or_default();
     }
@@ -62,6 +64,13 @@ pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let content = html! {
         (layout::card_with(&title, filter, table.paged(request, rows)))
         @for note in usage.notes() { p.caption { "Idle, but " (note) } }
+        @if usage.has_permanent {
+            @let address = layout::link("/topics", &[("unused", unused.unwrap_or_default()), ("permanent", "true")]);
+            p.caption {
+                "An application may need records that are kept for ever when it starts. "
+                a href=(address) { "List those topics too" }
+            }
+        }
         p.caption {
             "Records are counted by offsets, which include transaction markers and compacted records. "
             "Sizes are those of one replica, without remote storage."

@@ -165,7 +165,7 @@ impl TopicUse {
         let published = self.replicas.metadata.published();
         let mut report = TopicUseReport::default();
         if query.asks_for_needs {
-            needs::add(&mut report, &published.image, groups).await;
+            needs::add(&mut report, &published.image, &self.replicas.metadata.config(), groups).await;
         }
         let topics = self.collect();
         let clocks = Clocks::read();

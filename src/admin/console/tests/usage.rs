@@ -34,6 +34,17 @@ async fn a_look_at_the_records_is_no_use_of_a_topic() {
         let (_, page) = get(&console, request("/topics", &[("unused", unused)], None)).await;
         assert!(page.contains(expected), "{page}");
     }
+
+    let words = ["topic", "create", "history", "--config=retention.ms=-1"].map(str::to_owned);
+    tools::queries::run(connect(&console).await, &words).await.unwrap();
+    let asked = || request("/topics", &[("unused", "0s"), ("permanent", "true")], None);
+    let deadline = host::clock::monotonic().plus_ms(60_000);
+    while !get(&console, asked()).await.1.contains("2 topics unused") {
+        assert!(host::clock::monotonic() < deadline, "the permanent topic should be listed on request");
+        host::task::sleep(Duration::from_millis(100)).await;
+    }
+    let (_, page) = get(&console, request("/topics", &[("unused", "0s")], None)).await;
+    assert!(page.contains("1 topic unused") && page.contains("unused=0s&amp;permanent=true"), "{page}");
     running.stop().await.unwrap();
 }
 

@@ -27,6 +27,8 @@ schema! {
         offsets_partitions: i32, 0+;
         /// The partitions of `__consumer_offsets` whose groups `needs` covers.
         covered_offsets_partitions: Vec<i32>, 0+;
+        /// True if `needs` has the topics that keep their records for ever. Brokers of Ottla 0.7.0 leave them out.
+        covers_permanent_topics: bool, 0+, tag 0;
     }
 
     /// The use of a topic on one broker.
@@ -49,6 +51,8 @@ schema! {
         topic_id: TopicId, 0+;
         /// The reason in plain words, such as `a rule protects it`.
         reason: String, 0+;
+        /// True if the only reason that this broker knows is that the topic keeps its records for ever.
+        is_only_permanent: bool, 0+, tag 0;
     }
 }
 

@@ -10,7 +10,7 @@ use model::TopicPartition;
 use model::acl::AclOperation;
 use serde::Serialize;
 
-use super::usage::{self, KeptTopic};
+use super::usage::{self, KeptTopic, Unused};
 use crate::frame::error::ToolError;
 use crate::frame::report::{Report, Table};
 use crate::frame::units::format_size;
@@ -32,10 +32,15 @@ pub struct ListArgs {
     internal: bool,
     /// Only topics that no client has written or read for this long, such as 30d.
     ///
-    /// A topic is left out if its name starts with `_`, if it is protected or mirrored, if a group needs it, or if its
-    /// brokers have not watched it for the whole time.
+    /// A topic is left out if its name starts with `_`, if it is protected or mirrored, if a group needs it, if it keeps
+    /// its records for ever, or if its brokers have not watched it for the whole time.
     #[arg(long, value_name = "DURATION", value_parser = crate::frame::time::parse_duration, conflicts_with = "internal")]
     unused: Option<i64>,
+    /// With --unused, also lists topics that keep their records for ever, such as compacted ones.
+    ///
+    /// An application may read such a topic only when it starts, as Debezium reads its schema history.
+    #[arg(long, requires = "unused")]
+    include_permanent: bool,
 }
 
 /// The output of `ottla topic list`.
@@ -78,7 +83,8 @@ pub(super) async fn list(cluster: &mut Cluster, args: &ListArgs) -> Result<Repor
     topics.retain(|topic| args.selects(topic));
     let timeout = cluster.patience.timeout();
     cluster.patience = Patience::partial(if args.unused.is_some() { timeout } else { timeout.min(DETAILS_TIMEOUT) });
-    let usage = usage::read(cluster, &topics, args.unused).await?;
+    let unused = args.unused.map(|for_ms| Unused { for_ms, includes_permanent: args.include_permanent });
+    let usage = usage::read(cluster, &topics, unused).await?;
     if args.unused.is_some() {
         topics.retain(|topic| usage.unused.contains(leaders::name(topic).as_str()));
     }
@@ -109,7 +115,10 @@ pub(super) async fn list(cluster: &mut Cluster, args: &ListArgs) -> Result<Repor
             watched_since: used.watched_since.map(|it| it.timestamp),
         });
     }
-    let notes = usage.notes();
+    let mut notes = usage.notes();
+    if usage.has_permanent {
+        notes.push("an application may need records that are kept for ever when it starts; --include-permanent lists those topics".to_owned());
+    }
     Ok(Report::new(table.to_string(), &TopicList { topics: measured, kept: usage.kept }).with_warnings(notes))
 }
 

@@ -38,6 +38,15 @@ pub struct TopicUsage {
     pub watched_since: Option<Moment>,
 }
 
+/// Which topics count as unused.
+#[derive(Clone, Copy, Debug)]
+pub struct Unused {
+    /// No client has used the topic for this long.
+    pub for_ms: i64,
+    /// True to include the topics that keep their records for ever.
+    pub includes_permanent: bool,
+}
+
 /// The use of several topics.
 #[derive(Debug, Default)]
 pub struct Usage {
@@ -47,6 +56,8 @@ pub struct Usage {
     pub unused: BTreeSet<String>,
     /// The other topics that have no known use in that time.
     pub kept: Vec<KeptTopic>,
+    /// True if [`Unused::includes_permanent`] would move a topic from `kept` to `unused`.
+    pub has_permanent: bool,
 }
 
 /// A topic that is not listed as unused, although no use of it is known.
@@ -88,25 +99,25 @@ impl TopicUsage {
     }
 }
 
-/// Returns the use of all topics. With `unused_ms`, it also finds those that are unused for that long.
+/// Returns the use of all topics. With `unused`, it also finds those that are unused.
 ///
 /// # Errors
 /// The metadata cannot be read. A broker that does not answer is no error, but is added to [`Cluster::missing`].
-pub async fn of_all(cluster: &mut Cluster, unused_ms: Option<i64>) -> Result<Usage, ToolError> {
+pub async fn of_all(cluster: &mut Cluster, unused: Option<Unused>) -> Result<Usage, ToolError> {
     let topics = crate::queries::topic::metadata(cluster).await?;
-    read(cluster, &topics, unused_ms).await
+    read(cluster, &topics, unused).await
 }
 
 /// Works like [`of_all`], for some topics.
 pub async fn read(
     cluster: &mut Cluster,
     topics: &[MetadataResponseTopic],
-    unused_ms: Option<i64>,
+    unused: Option<Unused>,
 ) -> Result<Usage, ToolError> {
     if topics.is_empty() {
         return Ok(Usage::default());
     }
-    let query = TopicUseQuery { asks_for_needs: unused_ms.is_some(), ..TopicUseQuery::default() };
+    let query = TopicUseQuery { asks_for_needs: unused.is_some(), ..TopicUseQuery::default() };
     let request = DescribeClusterRequest::default().with_unknown_tagged_fields(own_fields::with(&query));
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
     let hosts = partitions.flat_map(|partition| &partition.replica_nodes).map(|id| id.0).collect_set();
@@ -123,17 +134,21 @@ pub async fn read(
     }
     for (id, reason) in silent.iter().filter(|(id, _)| hosts.contains(*id)) {
         let what = format!("the last writes and reads on broker {id}");
-        match unused_ms {
+        match unused {
             Some(_) => cluster.missing().add_entries(what, reason),
             None => cluster.missing().add_detail(what, reason),
         }
     }
-    if unused_ms.is_some() && !answers.knows_all_groups() {
+    if unused.is_some() && !answers.knows_all_groups() {
         let reason = "a group coordinator is unavailable, runs Apache Kafka or an earlier release of Ottla, \
                       or cannot decode a subscription";
         cluster.missing().add_entries("the topics of some groups", &reason);
     }
-    Ok(answers.judge(topics, unused_ms))
+    let usage = answers.judge(topics, unused);
+    if usage.has_permanent && !answers.covers_permanent_topics {
+        cluster.missing().add_entries("the retention of the topics", &"the brokers run an earlier release of Ottla");
+    }
+    Ok(usage)
 }
 
 /// What the brokers have reported.
@@ -142,6 +157,10 @@ struct Answers {
     /// For each topic and broker, the broker's clock and its times.
     times: BTreeMap<TopicId, BTreeMap<i32, (Timestamp, TopicTimes)>>,
     needs: BTreeMap<TopicId, String>,
+    /// The topics that keep their records for ever, with that reason in the broker's words.
+    permanent: BTreeMap<TopicId, String>,
+    /// True if a broker has reported those topics. Each broker knows the configs of all topics.
+    covers_permanent_topics: bool,
     offsets_partitions: i32,
     covered_offsets_partitions: BTreeSet<i32>,
 }
@@ -151,7 +170,11 @@ impl Answers {
         for times in report.topics {
             self.times.entry(times.topic_id).or_default().insert(broker, (report.now, times));
         }
-        self.needs.extend(report.needs.into_iter().map(|need| (need.topic_id, need.reason)));
+        for need in report.needs {
+            let reasons = if need.is_only_permanent { &mut self.permanent } else { &mut self.needs };
+            reasons.insert(need.topic_id, need.reason);
+        }
+        self.covers_permanent_topics |= report.covers_permanent_topics;
         self.offsets_partitions = self.offsets_partitions.max(report.offsets_partitions);
         self.covered_offsets_partitions.extend(report.covered_offsets_partitions);
     }
@@ -160,18 +183,23 @@ impl Answers {
         (0..self.offsets_partitions).all(|index| self.covered_offsets_partitions.contains(&index))
     }
 
-    fn judge(&self, topics: &[MetadataResponseTopic], unused_ms: Option<i64>) -> Usage {
+    fn judge(&self, topics: &[MetadataResponseTopic], unused: Option<Unused>) -> Usage {
         let mut all = Usage::default();
         for topic in topics {
             let name = leaders::name(topic).to_string();
             let usage = self.usage_of(topic);
             all.topics.insert(name.clone(), usage);
-            let Some(unused_ms) = unused_ms else { continue };
-            let is_in_use = latest(usage.last_write, usage.last_read).is_some_and(|used| used.age_ms < unused_ms);
+            let Some(unused) = unused else { continue };
+            let is_in_use = latest(usage.last_write, usage.last_read).is_some_and(|used| used.age_ms < unused.for_ms);
             if is_in_use || name.starts_with('_') {
                 continue;
             }
-            match self.reason_to_keep(topic, &usage, unused_ms) {
+            let mut reason = self.reason_to_keep(topic, &usage, unused.for_ms);
+            if reason.is_none() && !unused.includes_permanent {
+                reason = self.permanence(topic);
+                all.has_permanent |= reason.is_some();
+            }
+            match reason {
                 Some(reason) => all.kept.push(KeptTopic { name, reason: reason.to_owned() }),
                 None => drop(all.unused.insert(name)),
             }
@@ -216,6 +244,14 @@ impl Answers {
         }
         None
     }
+
+    /// Says that a topic keeps its records for ever, or may do so; `None` if they are known to expire.
+    fn permanence(&self, topic: &MetadataResponseTopic) -> Option<&str> {
+        if !self.covers_permanent_topics {
+            return Some("it may keep its records for ever");
+        }
+        self.permanent.get(&TopicId::from(topic.topic_id)).map(String::as_str)
+    }
 }
 
 fn moment(time: Timestamp, now: Timestamp) -> Option<Moment> {
@@ -258,11 +294,12 @@ mod tests {
         let mut answers = Answers::default();
         answers.add(1, report.clone());
         report.covered_offsets_partitions = vec![0, 1];
+        report.covers_permanent_topics = true;
         change(&mut report);
         answers.add(2, report);
         let partition = MetadataResponsePartition::default().with_replica_nodes(vec![1.into(), 2.into()]);
         let topic = MetadataResponseTopic::default().with_name(Some(topic_name(name))).with_partitions(vec![partition]);
-        let usage = answers.judge(&[topic], Some(30 * DAY));
+        let usage = answers.judge(&[topic], Some(Unused { for_ms: 30 * DAY, includes_permanent: false }));
         match usage.kept.first() {
             Some(kept) => kept.reason.clone(),
             None if usage.unused.contains(name) => "unused".to_owned(),
@@ -273,7 +310,7 @@ mod tests {
     #[test]
     fn a_topic_is_unused_only_if_nothing_is_in_doubt() {
         type Case = (fn(&mut TopicUseReport), &'static str);
-        let cases: [Case; 10] = [
+        let cases: [Case; 11] = [
             (|_| {}, "unused"),
             (|it| it.topics[0].last_read = Timestamp(70 * DAY), "unused"),
             (|it| it.topics[0].last_read = Timestamp(71 * DAY), "in use"),
@@ -283,6 +320,7 @@ mod tests {
             (|it| it.topics[0].replicas = 0, "not all of its replicas have answered"),
             (|it| it.topics.clear(), "not all of its replicas have answered"),
             (|it| it.covered_offsets_partitions = vec![1], "not all groups are known"),
+            (|it| it.covers_permanent_topics = false, "it may keep its records for ever"),
             (|it| it.needs.push(TopicNeed { reason: "needed".into(), ..Default::default() }), "needed"),
         ];
         for (number, (change, expected)) in cases.into_iter().enumerate() {
