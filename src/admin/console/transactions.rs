@@ -1,7 +1,7 @@
 //! Transactions, especially those that block `read_committed` consumers.
 
 use maud::{Html, html};
-use tools::queries::{self, BlockingTransaction, BlockingTransactions, ListedTransaction};
+use tools::queries::{self, BlockingTransaction, BlockingTransactions, ListedTransaction, Verdict};
 
 use crate::failure::{Failure, or_missing};
 use crate::layout::table::{self, Table};
@@ -41,9 +41,8 @@ fn table(transactions: &[BlockingTransaction]) -> Html {
             @match &it.transactional_id {
                 Some(id) => (id),
                 None => {
-                    @if it.is_hanging() { (layout::badge(Tone::Bad, "hanging")) }
-                    @else if it.is_copied { "copied from a mirror's source" }
-                    @else { "unknown, or hidden by ACLs" }
+                    @if it.verdict == Verdict::Hanging { (layout::badge(Tone::Bad, it.status())) }
+                    @else { (it.status()) }
                     " " span.quiet { "producer " (it.producer.producer_id) }
                 }
             }
@@ -54,11 +53,12 @@ fn table(transactions: &[BlockingTransaction]) -> Html {
         let (partition, offset) =
             (producer.partition.to_string(), producer.start_offset.unwrap_or_default().to_string());
         let start = [("topic", producer.topic.as_str()), ("partition", &partition), ("offset", &offset)];
-        let address = match &it.transactional_id {
-            Some(id) => link("/terminate", &[&[("id", id.as_str())], &start[..]].concat()),
-            None => link("/abort", &start),
+        let address = match &it.verdict {
+            Verdict::Live(id) => link("/terminate", &[&[("id", id.as_str())], &start[..]].concat()),
+            Verdict::Hanging => link("/abort", &start),
+            Verdict::Copied(_) | Verdict::Unknown(_) => return html! {},
         };
-        html! { @if it.transactional_id.is_some() || it.is_hanging() { a href=(address) { "Abort…" } } }
+        html! { a href=(address) { "Abort…" } }
     };
     Table::<BlockingTransaction>::new(
         "No open transaction is blocking read_committed consumers of the topics that you may describe.",

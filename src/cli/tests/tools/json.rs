@@ -96,7 +96,7 @@ txn describe copier
 txn producers payments
 txn blocking
 txn hanging payments --max-transaction-timeout 1s
-txn abort payments 0 --start-offset 0
+txn abort payments 0 --start-offset 0 --force
 txn terminate copier
 schema register s {dir}/s.avsc
 schema check s {dir}/s.avsc

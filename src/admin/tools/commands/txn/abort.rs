@@ -11,10 +11,12 @@ use kafka_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, Tr
 use model::{ErrorCode, PartitionIndex, ProducerEpoch, ProducerId, TopicName, TopicPartition};
 use wire::txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 
+use crate::frame::connect::command_line;
 use crate::frame::error::{self, ToolError};
+use crate::frame::escapes::shell_word;
 use crate::frame::report::changes::Changes;
 use crate::frame::report::{Report, first_few};
-use crate::queries::mirror::copies;
+use crate::queries::txn::hanging::{self, UNKNOWN, Verdict};
 use crate::queries::txn::{list, producers};
 
 /// InitProducerId needs a valid `transaction.timeout.ms`, although no transaction follows.
@@ -33,7 +35,11 @@ pub struct AbortArgs {
     /// The offset at which the transaction starts, as shown by `ottla txn hanging`.
     #[arg(long, value_name = "OFFSET")]
     start_offset: i64,
-    /// Only checks whether an open transaction starts at the given offset.
+    /// Aborts the transaction even without proof that it is hanging. If it is live, its producer can still commit it
+    /// on the other partitions.
+    #[arg(long)]
+    force: bool,
+    /// Only checks whether a hanging transaction starts at the given offset.
     #[arg(long)]
     dry_run: bool,
 }
@@ -48,18 +54,35 @@ pub struct TerminateArgs {
     dry_run: bool,
 }
 
-/// Writes an abort marker directly to the partition, bypassing the coordinator.
+/// Writes an abort marker for a hanging transaction directly to the partition, bypassing the coordinator.
 pub async fn abort(cluster: &mut Cluster, args: &AbortArgs) -> Result<Report, ToolError> {
     let partition = TopicPartition::new(args.topic.as_str(), args.partition);
-    let active = producers::producers(cluster, [partition.clone()]).await?;
-    let producer = active.into_iter().find(|producer| producer.start_offset == Some(args.start_offset));
-    let producer = producer.ok_or_else(|| {
+    let mut active = producers::producers(cluster, [partition.clone()]).await?;
+    active.retain(|producer| producer.start_offset == Some(args.start_offset));
+    let Some((producer, verdict)) = hanging::examine(cluster, active).await?.pop() else {
         let message = format!("no open transaction starts at offset {} of {partition}", args.start_offset);
-        ToolError::kafka(ErrorCode::InvalidTxnState, message)
-    })?;
-    if let Some(origin) = copies::running(cluster).await?.get(&args.topic) {
-        let message = format!("a mirror has copied this transaction, so {}", origin.advice(&args.topic));
-        return Err(ToolError::kafka(ErrorCode::PolicyViolation, message));
+        return Err(ToolError::kafka(ErrorCode::InvalidTxnState, message));
+    };
+    match verdict {
+        Verdict::Hanging => {}
+        Verdict::Copied(advice) => {
+            let message = format!("a mirror has copied this transaction, so {advice}");
+            return Err(ToolError::kafka(ErrorCode::PolicyViolation, message));
+        }
+        _ if args.force => {}
+        Verdict::Live(id) => {
+            let command = format!("{} -- {}", command_line(cluster, "txn terminate"), shell_word(&id));
+            let message = format!("this transaction is live: abort it on all its partitions with `{command}`");
+            return Err(ToolError::kafka(ErrorCode::InvalidTxnState, message));
+        }
+        Verdict::Unknown(reason) => {
+            let message = format!(
+                "the state of this transaction is {UNKNOWN}: {reason}. If it is live, an abort would let its producer \
+                 commit only a part of it. Try again when all coordinators answer, with a login that may describe the \
+                 cluster, __transaction_state and all transactional ids, or add `--force`"
+            );
+            return Err(ToolError::kafka(ErrorCode::InvalidTxnState, message));
+        }
     }
     let mut changes = Changes::new(args.dry_run);
     if args.dry_run {

@@ -15,8 +15,7 @@ use crate::frame::error::ToolError;
 use crate::frame::report::{Report, Table};
 use crate::frame::selection::{self, TopicPartitions};
 use crate::frame::time::format_datetime;
-use crate::queries::mirror::copies;
-use crate::queries::txn::hanging::MIN_AGE_MS;
+use crate::queries::txn::hanging::{self, UNKNOWN, Verdict};
 use crate::queries::txn::producers::{self, Producer};
 
 /// The options of `ottla txn blocking`.
@@ -47,25 +46,34 @@ pub struct BlockingTransaction {
     pub producer: Producer,
     /// The number of offsets from the start of the transaction to the high watermark.
     pub waiting: i64,
-    /// The transactional id. Null if the client is not authorized to describe it. Also null if the transaction is
-    /// hanging, has only just begun, or has just ended.
+    /// The transactional id. Null if the transaction is hanging, if a mirror has copied it, or if that is unknown.
     pub transactional_id: Option<String>,
-    /// True if all coordinators responded.
+    /// True if no coordinator will end the transaction. Null if that is unknown, or hidden by ACLs; `missing` says why.
+    pub is_hanging: Option<bool>,
+    /// Who will end the transaction.
     #[serde(skip)]
-    are_ids_complete: bool,
-    /// True if a running mirror has copied the transaction, so that only the mirror's source can end it.
-    #[serde(skip)]
-    pub is_copied: bool,
+    pub verdict: Verdict,
 }
 
 impl BlockingTransaction {
-    /// Returns true if no coordinator reports the transaction, and its last record is so old that the transaction
-    /// should have timed out. A missing transactional id alone proves nothing, because ACLs may hide it.
-    pub fn is_hanging(&self) -> bool {
-        self.are_ids_complete
-            && !self.is_copied
-            && self.transactional_id.is_none()
-            && self.producer.last_timestamp_ms < host::clock::now().0 - MIN_AGE_MS
+    fn new(producer: Producer, waiting: i64, verdict: Verdict) -> Self {
+        let (transactional_id, is_hanging) = match &verdict {
+            Verdict::Live(id) => (Some(id.clone()), Some(false)),
+            Verdict::Copied(_) => (None, Some(false)),
+            Verdict::Hanging => (None, Some(true)),
+            Verdict::Unknown(_) => (None, None),
+        };
+        Self { producer, waiting, transactional_id, is_hanging, verdict }
+    }
+
+    /// Returns the verdict in words.
+    pub fn status(&self) -> &'static str {
+        match self.verdict {
+            Verdict::Live(_) => "live",
+            Verdict::Copied(_) => "copied from a mirror's source",
+            Verdict::Hanging => "hanging",
+            Verdict::Unknown(_) => UNKNOWN,
+        }
     }
 }
 
@@ -74,6 +82,7 @@ pub async fn list(cluster: &mut Cluster, args: &BlockingArgs) -> Result<Report, 
     let found = blocking(cluster, &args.partitions).await?;
     let titles = ["TOPIC", "PARTITION", "START OFFSET", "WAITING", "TRANSACTIONAL ID", "PRODUCER ID", "LAST RECORD"];
     let mut table = Table::new(titles);
+    table.add_columns(["STATUS"]);
     for transaction in &found.transactions {
         let producer = &transaction.producer;
         table.row([
@@ -84,6 +93,7 @@ pub async fn list(cluster: &mut Cluster, args: &BlockingArgs) -> Result<Report, 
             transaction.transactional_id.clone().unwrap_or_default(),
             producer.producer_id.to_string(),
             format_datetime(producer.last_timestamp_ms),
+            transaction.status().to_owned(),
         ]);
     }
     Ok(Report::new(table.to_string(), &found).failed_if(!found.unchecked.is_empty()))
@@ -92,7 +102,7 @@ pub async fn list(cluster: &mut Cluster, args: &BlockingArgs) -> Result<Report, 
 /// Returns the open transactions on the given partitions, or on all partitions if `arguments` is empty.
 ///
 /// # Errors
-/// A broker cannot be reached, or a coordinator has not loaded its transactions yet.
+/// A broker cannot be reached.
 #[compiled_once]
 pub async fn blocking(cluster: &mut Cluster, arguments: &[TopicPartitions]) -> Result<BlockingTransactions, ToolError> {
     let selected: BTreeSet<TopicPartition> = match arguments {
@@ -112,22 +122,18 @@ pub async fn blocking(cluster: &mut Cluster, arguments: &[TopicPartitions]) -> R
         (offset.ok()? < high_watermark).then_some((partition, high_watermark))
     });
     let behind: BTreeMap<TopicPartition, i64> = behind.collect_map();
-    let (mut open, refused) = producers::readable_producers(cluster, behind.keys().cloned()).await?;
-    unchecked.extend(refused.iter().map(ToString::to_string));
+    let (active, unreadable) = producers::readable(cluster, behind.keys().cloned().collect()).await?;
+    unchecked.extend(unreadable.keys().map(ToString::to_string));
     let reason = "a transaction is open there, and naming it needs Read on the topic";
-    cluster.missing().add_partitions("the transactions", false, refused.iter().map(|partition| (partition, &reason)));
-    open.retain(|producer| producer.start_offset.is_some());
-    let (mut ids, are_ids_complete) = producers::transactional_ids(cluster, &open).await?;
-    let copies = if open.is_empty() { BTreeMap::new() } else { copies::running(cluster).await? };
-    let transaction = |producer: Producer| {
-        let partition = TopicPartition::new(producer.topic.as_str(), producer.partition);
-        let high_watermark = behind.get(&partition).copied().unwrap_or_default();
+    cluster.missing().add_partitions("the transactions", false, unreadable.keys().map(|it| (it, &reason)));
+    let examined = hanging::examine(cluster, active).await?;
+    hanging::note_unknown(cluster, &examined, true);
+    let mut transactions = Vec::new();
+    for (producer, verdict) in examined {
+        let high_watermark = behind[&producer.topic_partition()];
         let waiting = high_watermark - producer.start_offset.unwrap_or(high_watermark);
-        let transactional_id = ids.remove(&(producer.producer_id, partition.to_string()));
-        let is_copied = copies.contains_key(&producer.topic);
-        BlockingTransaction { producer, waiting, transactional_id, are_ids_complete, is_copied }
-    };
-    let mut transactions: Vec<BlockingTransaction> = open.into_iter().map(transaction).collect();
+        transactions.push(BlockingTransaction::new(producer, waiting, verdict));
+    }
     transactions.order_by_key(|transaction| -transaction.waiting);
     Ok(BlockingTransactions { transactions, unchecked })
 }

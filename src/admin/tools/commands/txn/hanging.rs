@@ -11,8 +11,8 @@ use crate::frame::error::ToolError;
 use crate::frame::report::{Report, note};
 use crate::frame::selection::{self, TopicPartitions};
 use crate::frame::time::parse_duration;
-use crate::queries::txn::hanging::find;
-use crate::queries::txn::producers::Producer;
+use crate::queries::txn::hanging::{self, MIN_AGE_MS, Verdict};
+use crate::queries::txn::producers::{Producer, readable};
 
 /// The options of `ottla txn hanging`.
 #[derive(Debug, clap::Args)]
@@ -20,25 +20,39 @@ pub struct HangingArgs {
     /// The topics, by name or by a pattern such as 'orders-*'; all by default. Write orders:0,2 to select partitions.
     #[arg(value_name = "TOPIC[:PARTITION,...]", add = completion::topics())]
     pub(super) partitions: Vec<TopicPartitions>,
-    /// Ignores transactions that wrote a record within this time. Should match `transaction.max.timeout.ms`.
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "15m")]
-    max_transaction_timeout: i64,
+    /// Ignores transactions whose last record has a timestamp within this time.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    max_transaction_timeout: Option<i64>,
 }
 
-/// Lists hanging transactions. An open transaction is hanging on a partition if its producer has not written there
-/// recently and the coordinator does not list the partition as part of the transaction.
+/// Lists the transactions that are proven to be hanging. The result is partial if others may be.
 pub async fn list(cluster: &mut Cluster, args: &HangingArgs) -> Result<Report, ToolError> {
     cluster.accept_partial_results();
     let selected: Vec<TopicPartition> = match args.partitions.as_slice() {
         [] => leaders::topics(cluster, &[]).await?.iter().flat_map(leaders::partitions_of).collect(),
         arguments => selection::select(cluster, arguments).await?.into_iter().collect(),
     };
-    let cutoff_ms = now().0 - args.max_transaction_timeout;
-    let found = find(cluster, selected, cutoff_ms).await?;
-    for (Producer { topic, partition, producer_id, .. }, advice) in found.copied {
-        note(format!(
-            "{topic}-{partition}: a mirror has copied an open transaction of producer {producer_id}; {advice}"
-        ));
+    let (mut active, unreadable) = readable(cluster, selected).await?;
+    cluster.missing().add_partitions("the producers", false, &unreadable);
+    let cutoff_ms = now().0 - args.max_transaction_timeout.unwrap_or(MIN_AGE_MS);
+    if args.max_transaction_timeout.is_some() {
+        active.retain(|producer| producer.last_timestamp_ms < cutoff_ms);
     }
-    Ok(producers::report(found.hanging))
+    let examined = hanging::examine(cluster, active).await?;
+    hanging::note_unknown(cluster, &examined, false);
+    let mut found = Vec::new();
+    for (producer, verdict) in examined {
+        match verdict {
+            Verdict::Hanging => found.push(producer),
+            // A busy copy has open transactions at almost any moment, so mention only the old ones.
+            Verdict::Copied(advice) if producer.last_timestamp_ms < cutoff_ms => {
+                let Producer { topic, partition, producer_id, .. } = producer;
+                note(format!(
+                    "{topic}-{partition}: a mirror has copied an open transaction of producer {producer_id}; {advice}"
+                ));
+            }
+            Verdict::Live(_) | Verdict::Copied(_) | Verdict::Unknown(_) => {}
+        }
+    }
+    Ok(producers::report(found))
 }

@@ -1,5 +1,6 @@
 //! `ottla txn list` and `ottla txn describe`.
 
+use client::admin;
 use client::cluster::Cluster;
 use kafka_protocol::messages::ListTransactionsRequest;
 use serde::Serialize;
@@ -8,7 +9,7 @@ use crate::frame::error::ToolError;
 use crate::frame::options::is_selected;
 use crate::frame::report::{Report, Table};
 use crate::frame::time::{format_datetime, parse_duration};
-use crate::queries::txn::list::{DescribedTransaction, ListedTransaction, describe_ids, transactions};
+use crate::queries::txn::list::{DescribedTransaction, ListedTransaction, transactions};
 
 /// The options of `ottla txn list`.
 #[derive(Debug, clap::Args)]
@@ -61,9 +62,10 @@ pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Repo
     let titles =
         ["TRANSACTIONAL ID", "COORDINATOR", "PRODUCER ID", "EPOCH", "STATE", "TIMEOUT MS", "START", "PARTITIONS"];
     let mut table = Table::new(titles);
-    let mut described = describe_ids(cluster, &args.ids).await?;
+    let mut described = admin::transactions::describe(cluster, &args.ids).await?;
     for id in &args.ids {
-        let Some(transaction) = described.remove(id) else { continue };
+        let Some(answer) = described.remove(id) else { continue };
+        let transaction = DescribedTransaction::of(id, answer);
         let Some(transaction) = cluster.tolerate(format!("transactional id {id}"), transaction)? else { continue };
         let listed = transaction.listed.clone();
         table.row([

@@ -2,16 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use client::admin::{self, Answer};
 use client::cluster::Cluster;
-use client::leaders;
-use client::protocol::topic_name;
 use host::task::compiled_once;
-use kafka_protocol::messages::describe_producers_request::TopicRequest;
-use kafka_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse};
 use model::{TopicName, TopicPartition};
 use serde::Serialize;
 use sorting::{Collect as _, Order as _};
-use wire::own_fields::{self, TopicProducers};
+use wire::own_fields;
 
 use super::described::DescribedTopic;
 use crate::frame::error::ToolError;
@@ -48,27 +45,20 @@ pub async fn producers(cluster: &mut Cluster, topics: &[DescribedTopic]) -> Resu
             partitions.push(TopicPartition::new(topic.name.as_str(), partition));
         }
     }
-    let request = |topics: BTreeMap<TopicName, Vec<i32>>| {
-        let topic = |(name, partitions): (TopicName, _)| {
-            TopicRequest::default().with_name(topic_name(&name)).with_partition_indexes(partitions)
-        };
-        let request = DescribeProducersRequest::default().with_topics(topics.into_iter().map(topic).collect());
-        request.with_unknown_tagged_fields(own_fields::request::<TopicProducers>())
-    };
-    let results = leaders::call_leaders(cluster, partitions, request, results).await?;
-    let mut failures = leaders::failures(&results);
-    failures.retain(|(_, error)| error.is_transient());
-    cluster.missing().add_partitions("the clients that write to the leader", true, failures);
     let mut by_topic = BTreeMap::<TopicName, BTreeMap<[String; 3], TopicProducer>>::new();
-    for (partition, result) in results {
-        let clients = by_topic.entry(partition.topic).or_default();
-        match result {
-            Ok(reported) => reported.into_iter().for_each(|producer| add(clients, producer)),
-            // Skip a partition whose leader is unavailable at the moment.
-            Err(error) if error.is_transient() => {}
-            Err(error) => return Err(error.into()),
+    let mut failures = BTreeMap::new();
+    for (partition, answer) in admin::producers::describe(cluster, partitions, true).await? {
+        match answer {
+            Answer::Known(reported) => {
+                let clients = by_topic.entry(partition.topic).or_default();
+                reported.clients.into_iter().for_each(|producer| add(clients, producer));
+            }
+            Answer::Absent => {}
+            Answer::Unreachable(error) if error.is_transient() => _ = failures.insert(partition, error),
+            Answer::Unreachable(error) | Answer::Hidden(error) => return Err(error.into()),
         }
     }
+    cluster.missing().add_partitions("the clients that write to the leader", true, &failures);
     let mut all = Vec::new();
     for topic in topics {
         let mut clients = Vec::from_iter(by_topic.remove(topic.name.as_str()).unwrap_or_default().into_values());
@@ -76,19 +66,6 @@ pub async fn producers(cluster: &mut Cluster, topics: &[DescribedTopic]) -> Resu
         all.push(clients);
     }
     Ok(all)
-}
-
-fn results(response: DescribeProducersResponse) -> Vec<(TopicPartition, i16, Vec<own_fields::TopicProducer>)> {
-    let mut results = Vec::new();
-    for topic in response.topics {
-        let mut producers =
-            own_fields::get::<TopicProducers>(&topic.unknown_tagged_fields).unwrap_or_default().producers;
-        results.extend(topic.partitions.iter().map(|partition| {
-            let key = TopicPartition::new(topic.name.as_str(), partition.partition_index);
-            (key, partition.error_code, std::mem::take(&mut producers))
-        }));
-    }
-    results
 }
 
 /// Adds the rates that one broker reports for a client to that client's totals.

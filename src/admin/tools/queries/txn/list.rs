@@ -2,18 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use client::cluster::{Cluster, CoordinatorType};
-use client::protocol::string;
+use client::ClientError;
+use client::admin::transactions::Described;
+use client::admin::{self, Answer, coordinators};
+use client::cluster::Cluster;
 use host::task::compiled_once;
-use kafka_protocol::messages::{
-    DescribeTransactionsRequest, DescribeTransactionsResponse, ListTransactionsRequest, TransactionalId,
-};
-use model::TopicPartition;
+use kafka_protocol::messages::ListTransactionsRequest;
+use model::{ErrorCode, TopicPartition};
 use serde::Serialize;
-use sorting::{Collect as _, Order as _};
+use sorting::Order as _;
 
 use crate::frame::error::ToolError;
-use crate::queries::group::coordinators::{ByGroup, Coordinators, take};
 
 /// The last transaction of a transactional id.
 #[derive(Clone, Debug, Serialize)]
@@ -61,65 +60,47 @@ pub async fn transactions(
     request: &ListTransactionsRequest,
 ) -> Result<Vec<ListedTransaction>, ToolError> {
     let mut transactions = Vec::new();
-    let kind = CoordinatorType::Transaction;
-    for (broker, response) in cluster.call_coordinators(kind, "transactions", request, |it| it.error_code).await? {
-        transactions.extend(response.transaction_states.into_iter().map(|transaction| ListedTransaction {
+    let listing = admin::transactions::list(cluster, request).await?;
+    for (coordinator, transaction) in coordinators::tolerate(cluster, "transactions", listing)? {
+        transactions.push(ListedTransaction {
             transactional_id: transaction.transactional_id.to_string(),
-            coordinator: broker,
+            coordinator,
             producer_id: transaction.producer_id.0,
             state: transaction.transaction_state.to_string(),
-        }));
+        });
     }
     transactions.order_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
     Ok(transactions)
 }
 
 pub async fn describe_id(cluster: &mut Cluster, id: &str) -> Result<DescribedTransaction, ToolError> {
-    Ok(take(&mut describe_ids(cluster, &[id.to_owned()]).await?, id)?)
+    let mut answers = admin::transactions::describe(cluster, &[id.to_owned()]).await?;
+    Ok(DescribedTransaction::of(id, coordinators::take(&mut answers, id))?)
 }
 
-/// Returns the transaction of each transactional id, or the error for that id.
-///
-/// # Errors
-/// No broker responds.
-#[compiled_once]
-pub async fn describe_ids(cluster: &mut Cluster, ids: &[String]) -> Result<ByGroup<DescribedTransaction>, ToolError> {
-    let request = |ids: &[String]| {
-        let ids = ids.iter().map(|id| TransactionalId(string(id)));
-        DescribeTransactionsRequest::default().with_transactional_ids(ids.collect())
-    };
-    let mut coordinators = Coordinators::find(cluster, CoordinatorType::Transaction, ids).await?;
-    let mut described = coordinators.call(cluster, request, transactions_in).await;
-    for (id, transaction) in &mut described {
-        if let (Ok(transaction), Some(coordinator)) = (transaction, coordinators.id(id)) {
-            transaction.listed.coordinator = coordinator;
+impl DescribedTransaction {
+    /// Converts the answer about a transactional id. Fails if the id does not exist.
+    pub(crate) fn of(id: &str, answer: Answer<Described>) -> Result<Self, ClientError> {
+        let Some((coordinator, described)) = answer.proven()? else {
+            return Err(ClientError::kafka(ErrorCode::TransactionalIdNotFound, format!("transactional id {id}")));
+        };
+        let mut partitions = BTreeSet::new();
+        for topic in &described.topics {
+            for partition in &topic.partitions {
+                partitions.insert(TopicPartition::new(topic.topic.as_str(), *partition).to_string());
+            }
         }
-    }
-    Ok(described)
-}
-
-fn transactions_in(response: DescribeTransactionsResponse) -> ByGroup<DescribedTransaction> {
-    let mut all = ByGroup::new();
-    for described in response.transaction_states {
-        let id = described.transactional_id.to_string();
-        let partitions = described.topics.iter().flat_map(|topic| {
-            let partition = |partition: &i32| TopicPartition::new(topic.topic.as_str(), *partition).to_string();
-            topic.partitions.iter().map(partition)
-        });
-        let transaction = DescribedTransaction {
+        Ok(Self {
             listed: ListedTransaction {
-                transactional_id: id.clone(),
-                coordinator: -1,
+                transactional_id: id.to_owned(),
+                coordinator,
                 producer_id: described.producer_id.0,
                 state: described.transaction_state.to_string(),
             },
             producer_epoch: described.producer_epoch,
             timeout_ms: described.transaction_timeout_ms,
             start_ms: Some(described.transaction_start_time_ms).filter(|start| *start >= 0),
-            partitions: partitions.collect_set(),
-        };
-        let checked = client::error::check(described.error_code, Some(&format!("transactional id {id}")));
-        all.insert(id, checked.map(|()| transaction));
+            partitions,
+        })
     }
-    all
 }

@@ -1,18 +1,13 @@
 //! Asks the leaders for the producers of partitions (`DescribeProducers`).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use client::admin::{self, Answer};
 use client::cluster::Cluster;
-use client::leaders::{self, Results};
-use client::protocol::topic_name;
-use kafka_protocol::messages::describe_producers_request::TopicRequest;
-use kafka_protocol::messages::describe_producers_response::ProducerState;
-use kafka_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse, ListTransactionsRequest};
-use model::{ErrorCode, TopicName, TopicPartition};
+use client::{ClientError, leaders};
+use model::TopicPartition;
 use serde::Serialize;
-use sorting::Collect as _;
 
-use super::list;
 use crate::frame::error::ToolError;
 
 /// An idempotent or transactional producer on a partition.
@@ -37,6 +32,15 @@ pub struct Producer {
     pub start_offset: Option<i64>,
 }
 
+impl Producer {
+    pub(crate) fn topic_partition(&self) -> TopicPartition {
+        TopicPartition::new(self.topic.as_str(), self.partition)
+    }
+}
+
+/// The partitions that the login may not read, each with its error.
+pub type Unreadable = BTreeMap<TopicPartition, ClientError>;
+
 /// Returns the active producers of partitions.
 ///
 /// # Errors
@@ -45,60 +49,32 @@ pub async fn producers(
     cluster: &mut Cluster,
     partitions: impl IntoIterator<Item = TopicPartition>,
 ) -> Result<Vec<Producer>, ToolError> {
-    let results = describe(cluster, partitions).await?;
-    flatten(cluster, results)
+    let (producers, mut unreadable) = readable(cluster, Vec::from_iter(partitions)).await?;
+    match unreadable.pop_first() {
+        Some((partition, error)) => Err(ToolError::from(error).context(format!("partition {partition}"))),
+        None => Ok(producers),
+    }
 }
 
 /// Returns the active producers of those partitions that the client may read, and the partitions that it may not read.
 ///
 /// # Errors
 /// A partition has no leader.
-pub async fn readable_producers(
+pub async fn readable(
     cluster: &mut Cluster,
-    partitions: impl IntoIterator<Item = TopicPartition>,
-) -> Result<(Vec<Producer>, Vec<TopicPartition>), ToolError> {
-    let mut results = describe(cluster, partitions).await?;
-    let mut refused = Vec::new();
-    for (partition, error) in leaders::failures(&results) {
-        if error.is(ErrorCode::TopicAuthorizationFailed) {
-            refused.push(partition.clone());
+    partitions: Vec<TopicPartition>,
+) -> Result<(Vec<Producer>, Unreadable), ToolError> {
+    let mut results = leaders::Results::new();
+    let mut unreadable = Unreadable::new();
+    for (partition, answer) in admin::producers::describe(cluster, partitions, false).await? {
+        match answer {
+            Answer::Known(known) => _ = results.insert(partition, Ok(known.active)),
+            // The topic was deleted after it was listed.
+            Answer::Absent => {}
+            Answer::Hidden(error) => _ = unreadable.insert(partition, error),
+            Answer::Unreachable(error) => _ = results.insert(partition, Err(error)),
         }
     }
-    for partition in &refused {
-        results.remove(partition);
-    }
-    Ok((flatten(cluster, results)?, refused))
-}
-
-async fn describe(
-    cluster: &mut Cluster,
-    partitions: impl IntoIterator<Item = TopicPartition>,
-) -> Result<Results<Vec<ProducerState>>, ToolError> {
-    let request = |topics: BTreeMap<TopicName, Vec<i32>>| {
-        let topics = topics.into_iter().map(|(topic, partitions)| {
-            TopicRequest::default().with_name(topic_name(&topic)).with_partition_indexes(partitions)
-        });
-        DescribeProducersRequest::default().with_topics(topics.collect())
-    };
-    let results = |response: DescribeProducersResponse| {
-        let results = response.topics.into_iter().flat_map(|topic| {
-            let name = TopicName::from(topic.name.as_str());
-            topic.partitions.into_iter().map(move |partition| {
-                let key = TopicPartition::new(name.clone(), partition.partition_index);
-                (key, partition.error_code, partition.active_producers)
-            })
-        });
-        results.collect()
-    };
-    Ok(leaders::call_leaders(cluster, partitions, request, results).await?)
-}
-
-fn flatten(cluster: &Cluster, mut results: Results<Vec<ProducerState>>) -> Result<Vec<Producer>, ToolError> {
-    // Skip the partitions without producers, and those of a topic that was deleted after it was listed.
-    results.retain(|_, active| match active {
-        Ok(active) => !active.is_empty(),
-        Err(error) => !error.is(ErrorCode::UnknownTopicOrPartition),
-    });
     let mut producers = Vec::new();
     for (partition, active) in leaders::tolerate(cluster, "the producers", results)? {
         producers.extend(active.into_iter().map(|producer| Producer {
@@ -112,43 +88,5 @@ fn flatten(cluster: &Cluster, mut results: Results<Vec<ProducerState>>) -> Resul
             start_offset: Some(producer.current_txn_start_offset).filter(|offset| *offset >= 0),
         }));
     }
-    Ok(producers)
-}
-
-/// Asks the transaction coordinators for the transactional ids of `producers`. Returns a map from (producer id,
-/// `TOPIC-PARTITION`) to transactional id, with one entry for each partition of each open transaction. Coordinators
-/// silently omit transactional ids that the client is not authorized to describe.
-///
-/// The returned flag is false if a coordinator has not responded. A missing entry then proves nothing.
-///
-/// # Errors
-/// A coordinator cannot be reached, or has not loaded its transactions yet.
-pub async fn transactional_ids(
-    cluster: &mut Cluster,
-    producers: &[Producer],
-) -> Result<(BTreeMap<(i64, String), String>, bool), ToolError> {
-    let mut ids = BTreeMap::new();
-    if producers.is_empty() {
-        return Ok((ids, true));
-    }
-    let gaps = cluster.missing().gaps();
-    let producer_ids: BTreeSet<i64> = producers.iter().map(|producer| producer.producer_id).collect_set();
-    let request = ListTransactionsRequest::default()
-        .with_producer_id_filters(producer_ids.into_iter().map(Into::into).collect())
-        .with_duration_filter(-1);
-    let listed = list::transactions(cluster, &request).await?;
-    let names = Vec::from_iter(listed.iter().map(|transaction| transaction.transactional_id.clone()));
-    let mut described = list::describe_ids(cluster, &names).await?;
-    for transaction in listed {
-        let id = &transaction.transactional_id;
-        let found = match described.remove(id) {
-            Some(Err(error)) if error.is(ErrorCode::TransactionalIdNotFound) => continue,
-            Some(found) => cluster.tolerate(format!("transactional id {id}"), found)?,
-            None => continue,
-        };
-        for partition in found.map(|found| found.partitions).unwrap_or_default() {
-            ids.insert((transaction.producer_id, partition), id.clone());
-        }
-    }
-    Ok((ids, cluster.missing().gaps() == gaps))
+    Ok((producers, unreadable))
 }
