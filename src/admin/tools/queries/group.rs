@@ -44,10 +44,10 @@ pub async fn list(cluster: &mut Cluster, scope: Scope) -> Result<Vec<ListedGroup
     Ok(tolerate(cluster, "groups", listing)?)
 }
 
-/// Works like [`list`], for the groups that the login may see.
+/// Returns the groups that the login may see, sorted by name.
 ///
 /// # Errors
-/// As for [`list`].
+/// A broker cannot be reached, or has not loaded its groups yet.
 pub async fn visible(cluster: &mut Cluster) -> Result<Vec<ListedGroup>, ToolError> {
     list(cluster, Scope::Visible).await
 }

@@ -69,7 +69,13 @@ async fn requests_fit_the_versions_of_an_old_broker_and_reach_its_controller() {
     let mut cluster = mock_with_versions(&[1], VERSIONS, respond).await;
     PORT.store(cluster.metadata(&MetadataRequest::default()).await.unwrap().brokers[0].port, Ordering::SeqCst);
     assert_eq!(queries::brokers(&mut cluster).await.unwrap()[0].leaders, 1);
-    let group = |name: &str| queries::ListedGroup { name: name.to_owned(), coordinator: 1, ..Default::default() };
+    let group = |name: &str| queries::ListedGroup {
+        name: name.to_owned(),
+        r#type: "classic".to_owned(),
+        state: "Empty".to_owned(),
+        coordinator: 1,
+        ..Default::default()
+    };
     let lags = queries::lags(&mut cluster, &[group("a"), group("b")], None).await.unwrap();
     assert_eq!(Vec::from_iter(lags.values().map(|lag| (lag.records.complete(), lag.seconds))), [(Some(6), None); 2]);
     assert!(cluster.missing().take()[0].to_string().ends_with("runs Apache Kafka, or an earlier release of Ottla"));
