@@ -155,7 +155,7 @@ async fn a_copy_whose_last_record_is_only_in_its_tier_fails_and_recovers_like_an
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_goes_on_whether_or_not_the_tier_with_its_last_record_answers() {
+async fn a_copy_waits_until_the_sources_tier_sends_its_last_record() {
     let dir = tempfile::tempdir().unwrap();
     let store = dir.path().join("store").display().to_string();
     let source = Shell::start(&tier_settings(&format!("file://{store}"))).await;
@@ -164,14 +164,24 @@ async fn a_copy_goes_on_whether_or_not_the_tier_with_its_last_record_answers() {
     let here = mirror_of(&source).await;
     here.until(DESCRIBE, |shown| shown.contains("this cluster has no store"));
     here.until(VALUES, |copy| copy == "0 ");
-    for (last, outage) in [(0, "true".to_owned()), (1, format!("mv {store} {store}.gone && touch {store}"))] {
+    let pause_and_move_to_tier = |last: u32| {
         here.ok("ottla mirror pause m");
         source.ok(&format!("echo {} | ottla produce t", last + 1));
         source.until(&format!("test ! -e data/t-0/{last:020}.log"), |_| true);
-        source.ok(&outage);
-        here.ok("ottla mirror resume m");
-        here.until(VALUES, |copy| copy.ends_with(&format!("{last} {} ", last + 1)));
-    }
+    };
+    pause_and_move_to_tier(0);
+    here.ok("ottla mirror resume m");
+    here.until(VALUES, |copy| copy == "0 1 ");
+
+    pause_and_move_to_tier(1);
+    source.ok(&format!("mv {store} {store}.gone && touch {store}"));
+    here.ok("ottla mirror resume m");
+    here.until(DESCRIBE, |shown| {
+        shown.contains("KAFKA_STORAGE_ERROR") || shown.contains("waits for the source to send")
+    });
+    assert_eq!(here.ok(VALUES), "0 1 ");
+    source.ok(&format!("rm {store} && mv {store}.gone {store}"));
+    here.until(VALUES, |copy| copy == "0 1 2 ");
 }
 
 #[tokio::test(flavor = "multi_thread")]
