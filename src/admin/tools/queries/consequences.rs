@@ -205,7 +205,14 @@ impl Forecast {
 
     /// Returns the sums for each topic.
     pub fn removals(&self) -> Vec<Removal> {
-        self.topics.iter().map(|(name, topic)| self.removal(name, topic)).collect()
+        let mut removals = Vec::from_iter(self.topics.iter().map(|(name, topic)| self.removal(name, topic)));
+        if self.groups_gap.is_some() {
+            // An empty list would say that all groups have read the records, although some groups are unknown.
+            for removal in removals.iter_mut().filter(|removal| removal.records != Some(0)) {
+                removal.unread.take_if(|unread| unread.is_empty());
+            }
+        }
+        removals
     }
 
     fn removal(&self, name: &str, topic: &TopicForecast) -> Removal {

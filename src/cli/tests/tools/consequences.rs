@@ -115,6 +115,8 @@ async fn a_change_needs_force_if_the_login_cannot_see_what_it_removes() {
     shell.ok("ottla group seek hidden t --to-earliest && ottla group seek done t --to-latest");
     shell.ok("ottla acl add --allow-principal User:other --operation Read --group hidden");
     shell.until("ottla config set --topic t retention.ms=0 --dry-run || true", |said| said.contains("not all groups"));
+    let deletion = shell.ok("ottla topic delete t --dry-run");
+    assert!(deletion.contains("it is not known which groups have read them"), "{deletion}");
     shell.ok("ottla acl add --allow-principal User:other --operation Describe --cluster");
     shell.until("ottla config unset --topic t retention.ms --dry-run || true", |said| {
         said.contains("not known how many")

@@ -69,8 +69,5 @@ pub async fn groups(cluster: &mut Cluster, removed: &BTreeMap<TopicPartition, Re
             Answer::Unreachable(_) => return None,
         }
     }
-    if let Some(gap) = &gap {
-        cluster.missing().add_detail("some groups that may not have read the records", gap);
-    }
     Some(Groups { positions: all, gap })
 }
