@@ -3,6 +3,7 @@
 
 pub mod authorization_server;
 pub mod broker;
+pub mod busy;
 pub mod cgroup;
 pub mod cluster;
 pub mod dump_log;

@@ -1,5 +1,6 @@
 //! Checks of what an operator uses: the command line tools, the web console, the metrics and the manual.
 
+pub mod busy;
 pub mod command_line;
 pub mod console;
 pub mod health;

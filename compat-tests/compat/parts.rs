@@ -25,6 +25,7 @@ pub fn entries(part: SystemPart, options: &Options) -> Result<Vec<Entry>> {
             operations::metrics::entries(),
             security::company_login::entries(),
             operations::questions::entries(),
+            operations::busy::entries(),
             operations::console::entries(),
             security::tokens::entries(),
             security::secure_cluster::entries(),

@@ -88,7 +88,7 @@ fn run_page(folder: &Path, page: &str) -> Result<String> {
 
 /// Turns each block of a page into a function `PAGE.HEADING.NUMBER`, in which the package's paths are those of the node
 /// `$node`. Fails unless `scenario` calls them all.
-fn functions(page: &str, scenario: &str) -> Result<Vec<String>> {
+pub(super) fn functions(page: &str, scenario: &str) -> Result<Vec<String>> {
     let mut functions = Vec::new();
     for section in read(&format!("docs/{page}.md"))?.split("\n##") {
         let heading = section.lines().next().unwrap_or_default().trim_start_matches(['#', ' ']);
