@@ -141,7 +141,8 @@ async fn a_slow_follower_does_not_let_the_leaders_journal_grow() {
 async fn a_transfer_ends_if_its_parts_are_accepted_and_the_whole_is_refused() {
     let cluster = far_apart(FAST_BYTES_PER_MS).await;
     let leader = cluster.leader().await;
-    let (peers, vote) = (&leader.parts.peers, leader.parts.running().raft.metrics().borrow_watched().vote);
+    let peers = &leader.parts.peers;
+    let vote = leader.parts.running().raft.metrics().borrow_watched().vote;
     // Only entries may come in parts.
     let whole = Message::Part { vote, transfer: 0, at: 0, total: 0, bytes: vec![0; 3 << 20].into() };
     let sent = task::timeout(LONG, peers.send_entries(peers.others().next().unwrap(), vote, &whole)).await;
