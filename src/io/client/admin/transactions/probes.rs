@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_protocol::messages::{DescribeTransactionsResponse, MetadataResponse};
-use model::acl::{AclFilter, ResourceType};
+use model::acl::{Acl, AclFilter, PatternType, ResourceType, WILDCARD};
 use model::{ErrorCode, PartitionIndex, coordinator_partition};
 use sorting::Collect as _;
 
@@ -76,8 +76,16 @@ async fn check_rights(cluster: &mut Cluster, brokers: &[i32]) -> Result<(), Gap>
         }
         Err(error) => return Err(gap(-1, error)),
     };
-    let names = Vec::from_iter(acls.iter().map(|acl| acl.resource_name.as_str()).collect_set());
-    probe(cluster, brokers, &representatives(&names)).await.map(drop)
+    probe(cluster, brokers, &representatives(&names_in(&acls))).await.map(drop)
+}
+
+/// Returns the resource names in the ACLs, without the wildcard.
+///
+/// Kafka's authorizer does not apply the wildcard to an id that begins with `*` and goes on. So it would refuse such a
+/// made-up id even to a login that has Describe on `*`, which is the usual way to allow all ids.
+fn names_in(acls: &[Acl]) -> Vec<&str> {
+    let named = acls.iter().filter(|acl| acl.pattern_type != PatternType::Literal || acl.resource_name != WILDCARD);
+    Vec::from_iter(named.map(|acl| acl.resource_name.as_str()).collect_set())
 }
 
 /// Returns ids that stand for all possible ids, given the resource names in the ACLs.
@@ -156,7 +164,24 @@ fn gap(broker: i32, error: ClientError) -> Gap {
 
 #[cfg(test)]
 mod tests {
+    use model::acl::{AclOperation, AclPermissionType};
+
     use super::*;
+
+    #[test]
+    fn the_wildcard_is_not_taken_for_the_start_of_an_id() {
+        let acl = |name: &str, pattern_type| Acl {
+            resource_type: ResourceType::TransactionalId,
+            resource_name: name.to_owned(),
+            pattern_type,
+            principal: "User:alice".to_owned(),
+            host: WILDCARD.to_owned(),
+            operation: AclOperation::Describe,
+            permission_type: AclPermissionType::Allow,
+        };
+        assert_eq!(names_in(&[acl(WILDCARD, PatternType::Literal), acl("pay", PatternType::Literal)]), ["pay"]);
+        assert_eq!(names_in(&[acl(WILDCARD, PatternType::Prefixed)]), [WILDCARD]);
+    }
 
     #[test]
     fn every_id_matches_the_same_acls_as_one_of_the_representatives() {
