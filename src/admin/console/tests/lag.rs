@@ -207,6 +207,7 @@ async fn a_hidden_topic_makes_a_lag_a_lower_bound_and_prevents_a_reset_of_all_to
     assert_eq!(listed.missing()[0].what, "any groups that ACLs hide");
     let of_topic = run(&console, "alice", "group list --topic shop").await.unwrap();
     assert_eq!(of_topic.json()["lags"], serde_json::json!({"both": 2, "inside": 2, "shared": 2}));
+    assert!(of_topic.has_failures(), "a group with hidden members may read the topic too: {of_topic:?}");
 
     for line in ["group seek both --to-latest", "group seek shared --to-latest", "group seek new --from-group both"] {
         let error = run(&console, "alice", line).await.unwrap_err().to_string();

@@ -224,11 +224,19 @@ pub async fn progress(
     measure(cluster, &mut known).await?;
 
     let mut gaps = BTreeMap::<String, Vec<&str>>::new();
+    let mut possible_readers = Vec::new();
     for (group, progress) in known {
-        if let Some(gap) = &progress.gap {
+        let are_members_hidden = matches!(descriptions.get(&group.name), Some(Answer::Hidden(_)));
+        if topic.is_some() && are_members_hidden && progress.rows.is_empty() {
+            // The group may read the topic without having committed, so a list of its readers may lack an entry.
+            possible_readers.push(group.name.as_str());
+        } else if let Some(gap) = &progress.gap {
             gaps.entry(gap.clone()).or_default().push(&group.name);
         }
         answers.insert(group.name.clone(), Answer::Known(progress));
+    }
+    if !possible_readers.is_empty() {
+        cluster.missing().add_entries(format!("the topics of these groups: {}", first_few(possible_readers)), &HIDDEN);
     }
     for (reason, names) in gaps {
         cluster.missing().add_detail(format!("a part of the lag of these groups: {}", first_few(names)), &reason);
