@@ -51,7 +51,7 @@ pub async fn acls(cluster: &mut Cluster) -> Result<Vec<ListedAcl>, ToolError> {
     Ok(all(cluster).await?.iter().map(ListedAcl::from).collect())
 }
 
-/// Works like [`acls`].
+/// Works like [`acls()`].
 pub async fn all(cluster: &mut Cluster) -> Result<Vec<Acl>, ToolError> {
     read_all(cluster, &[ANY]).await
 }

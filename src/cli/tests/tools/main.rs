@@ -47,8 +47,8 @@ mod stand_ins;
 mod startup;
 #[path = "../../../node/broker/test_port.rs"]
 mod test_port;
-mod unused;
 mod transactions;
+mod unused;
 mod warnings;
 
 use std::path::Path;

@@ -174,7 +174,8 @@ impl Subject<'_> {
                 allowed("a principal needs no ACL for its own tokens")
             }
             (DelegationToken, Describe) => {
-                decision.reason += ", but its owner, its requester and its renewers may describe a token, and so may                                     whoever has DESCRIBE_TOKENS on its owner";
+                decision.reason += ", but its owner, its requester and its renewers may describe a token, and so may \
+                                    whoever has DESCRIBE_TOKENS on its owner";
                 decision
             }
             _ => decision,
