@@ -12,7 +12,7 @@ use crate::{Skipped, paths, shell};
 use environment::Environment;
 
 /// The pinned version of cargo-deny. It is installed in the cache, not in the user's cargo folder.
-const CARGO_DENY: &str = "0.20.2";
+const CARGO_DENY: &str = "0.22.3";
 
 /// Something that a check needs on the machine. Libraries and jars are not needs: a check fetches them into the cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
