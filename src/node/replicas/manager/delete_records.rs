@@ -67,6 +67,7 @@ impl ReplicaManager {
         mut done: impl FnMut(&P, Result<Offset, ErrorCode>),
     ) -> Vec<DelayedDelete<P>> {
         let deadline = monotonic().plus(timeout);
+        let store_deadline = monotonic().plus(MIN_STORE_WAIT);
         let watcher = Arc::new(Notify::new());
         delayed.iter().for_each(|delayed| delayed.partition.delayed_deletes.park(&watcher));
         for dir in self
@@ -80,6 +81,11 @@ impl ReplicaManager {
             let _ =
                 host::task::timeout(timeout.max(MIN_STORE_WAIT), host::task::blocking(move || logs.store_starts(&dir)))
                     .await;
+        }
+        // If another task is already storing the offsets, the calls above have returned without waiting for it.
+        let is_unstored = |it: &DelayedDelete<P>| it.partition.log().stored_start_offset() < it.target_offset;
+        while delayed.iter().any(is_unstored) && monotonic() < store_deadline {
+            host::task::sleep(STORE_POLL).await;
         }
         let mut check = || {
             // Keep only the deletions that must still wait. `watcher` was registered before the first check, so no

@@ -13,6 +13,7 @@ use model::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex,
 
 use super::append::AppendParams;
 use super::delayed_produce::{DelayedProduce, wait_for_isr};
+use super::delete_records::DelayedDelete;
 use super::fetch::{FetchParams, FetchPartition, FetchResult, Found, PartitionRead, Reader};
 use super::offsets::Requester;
 use crate::read::{Batches, ReadFailure, Records};
@@ -237,6 +238,21 @@ fn a_follower_outside_the_isr_counts_only_once_it_has_dropped_what_the_leader_ha
         partition.low_watermark().unwrap()
     });
     assert_eq!(known_start, [Offset::NONE, Offset(2)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deletion_with_a_timeout_of_zero_waits_while_another_task_stores_the_start() {
+    let broker = TestBroker::new();
+    let partition = broker.create("t", &[1], &[1]);
+    broker.produce(&partition, 5);
+    // The request finds nothing to store, as if another task had just taken over that work.
+    let delayed = vec![DelayedDelete { at: 0, partition: partition.clone(), target_offset: Offset(3) }];
+    let mut waiting = pin!(broker.replicas.wait_for_deletions(delayed, Duration::ZERO, |_, _| {}));
+    let early = host::task::timeout(Duration::from_millis(500), waiting.as_mut()).await;
+    assert!(early.is_err(), "the request should wait for this broker's disk");
+    partition.delete_records(Offset(3)).unwrap().unwrap();
+    broker.replicas.logs.dirs().for_each(|dir| broker.replicas.logs.store_starts(dir));
+    assert!(waiting.await.is_empty(), "the deletion should not time out");
 }
 
 #[tokio::test]
