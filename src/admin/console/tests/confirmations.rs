@@ -42,18 +42,44 @@ async fn state(console: &Console) -> String {
     format!("{state} {:?} {:?}", extent.start, extent.end)
 }
 
+/// Appends a transactional record to `orders`, for a producer that no coordinator knows.
+async fn leave_hanging(cluster: &mut Cluster) {
+    let mut batch = BatchBuilder::new(BatchSettings {
+        producer_id: ProducerId(4_711),
+        producer_epoch: ProducerEpoch(0),
+        base_sequence: Sequence(0),
+        is_transactional: true,
+        ..BatchSettings::default()
+    });
+    batch.append(None, Some(b"never committed"), &[], host::clock::now());
+    let partition = PartitionProduceData::default().with_records(Some(batch.build().unwrap()));
+    let topic = TopicProduceData::default().with_name(StrBytes::from_static_str("orders").into());
+    let request = ProduceRequest::default()
+        .with_transactional_id(Some(StrBytes::from_static_str("gone").into()))
+        .with_acks(-1)
+        .with_timeout_ms(60_000)
+        .with_topic_data(vec![topic.with_partition_data(vec![partition])]);
+    let mut connection = cluster.connect_to(1).await.unwrap();
+    // From version 12 on, the broker would add the partition to the transaction.
+    connection.pin_version(kafka_protocol::messages::ApiKey::Produce as i16, 9);
+    let response = connection.call(&request, host::clock::monotonic().plus_ms(60_000)).await.unwrap();
+    assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn every_form_needs_its_token_and_acts_once() {
-    let (_dir, running, console) = start(&[ONE_PARTITION_EACH, AUTHORIZER].concat()).await;
+    let unverified = [("transaction.partition.verification.enable", "false")];
+    let (_dir, running, console) = start(&[&ONE_PARTITION_EACH[..], &AUTHORIZER, &unverified].concat()).await;
     let mut cluster = connect(&console).await;
     begin_transaction(&mut cluster).await;
+    leave_hanging(&mut cluster).await;
     // Have the topic of the offsets created now, and not by a preview.
     run(&console, "group seek other orders --to-earliest").await;
     let acl = [("principal", "User:bob"), ("operation", "Read"), ("resource", "topic:orders")];
     let first = [("topic", "orders"), ("partition", "0"), ("offset", "0")];
     let quota = [("user", "bob"), ("key", "producer_byte_rate"), ("value", "10 MiB/s")];
     let changes: [(&str, Fields<'_>); 17] = [
-        ("/abort", &first),
+        ("/abort", &[first[0], first[1], ("offset", "2")]),
         ("/terminate", &[("id", TRANSACTIONAL_ID)]),
         ("/produce", &[("topic", "orders"), ("value", "third")]),
         ("/resend", &first),
@@ -106,7 +132,7 @@ async fn every_form_needs_its_token_and_acts_once() {
         assert!(is_refused && !page.contains("Result"), "{path}: {page}");
     }
     assert_eq!(exported(&console, &[("topic", "orders")]).await.len(), 0);
-    assert!(before.ends_with("Some(6) Some(6)"), "two records, two markers and two more records: {before}");
+    assert!(before.ends_with("Some(7) Some(7)"), "three records, two markers and two more records: {before}");
     running.stop().await.unwrap();
 }
 
